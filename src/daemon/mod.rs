@@ -4,6 +4,7 @@
 //! May touch: everything, through the rooms above; it has no rules of its own.
 
 mod addresses;
+mod agent_env;
 mod anew;
 mod boot;
 mod certificates;

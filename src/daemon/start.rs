@@ -1,6 +1,5 @@
 //! A node starts: from a data directory to running machines, and back.
 
-use std::ffi::OsString;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -13,6 +12,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 use super::addresses::Addresses;
+pub(super) use super::agent_env::place;
+use super::agent_env::{alert_config, fencer_config};
 use super::certificates::Certificates;
 use super::containers::Containers;
 use super::deliver::Teller;
@@ -36,10 +37,10 @@ use crate::executor::{
 use crate::graph::{self, Graph};
 use crate::node;
 use crate::policy::{self, Kept};
-use crate::process::{self, names::User};
+use crate::process;
 use crate::raft::{self, MemberRole, Raft};
 use crate::rpc::{self, Doorkeeper, NodeConfig, Paths, Peers, Profile};
-use crate::terms::{CrmExit, NodeName, OcfExit, Verb};
+use crate::terms::{CrmExit, OcfExit, Verb};
 use crate::{fencer, presence};
 
 /// How a daemon is started.
@@ -500,96 +501,11 @@ fn executor_config(
     }
 }
 
-/// Where this node's agents find what they need.
-pub(super) fn place(paths: &Paths, name: &NodeName) -> Place {
-    let dir = &paths.data;
-    let ocf_root = std::env::var_os("OCF_ROOT").unwrap_or_else(|| OsString::from("/usr/lib/ocf"));
-    Place {
-        node: name.clone(),
-        ocf_root: ocf_root.into(),
-        own_agents: dir.join("agents"),
-        tools: dir.join("tools"),
-        rsctmp: paths.agent_state(),
-        secrets: dir.join("secrets"),
-        fence_agents: vec!["/usr/sbin".into()],
-        bus: None,
-        units: "/run/systemd/system".into(),
-        extra_env: reached_by(paths),
-    }
-}
-
-/// How the tools that agents call find this daemon. In the usual places they look there by themselves, and the directory
-/// would lead them to a socket that is not in it.
-fn reached_by(paths: &Paths) -> Vec<(String, String)> {
-    let dir = Some(paths.data.clone());
-    if Paths::new(dir).socket != paths.socket {
-        return Vec::new();
-    }
-    vec![("SYSTOLE_DIR".into(), paths.data.display().to_string())]
-}
-
 /// The greatest call id that the CIB has of this node.
 fn last_call(raft: &Raft, config: &NodeConfig) -> i64 {
     let state = raft.local();
     let entries = crate::cib::status::history::of_node(&state.cib, &config.node.to_string());
     entries.iter().map(|entry| entry.call_id).max().unwrap_or(0)
-}
-
-fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::shell::Config {
-    let place = place(paths, &config.name);
-    fencer::shell::Config {
-        node: config.name.clone(),
-        place: fencer::agent::Place {
-            agents: vec!["/usr/sbin".into(), paths.data.join("agents/fence")],
-            path: place.path(),
-            secrets: place.secrets.clone(),
-            extra_env: place.extra_env.clone(),
-        },
-    }
-}
-
-/// What alert agents find in their environment besides the event.
-fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts::shell::Config {
-    let place = place(paths, &config.name);
-    let mut env = vec![
-        ("PATH".into(), place.path()),
-        ("LANG".into(), "C".into()),
-        ("HA_SBIN_DIR".into(), place.tools.display().to_string()),
-    ];
-    env.extend(place.extra_env);
-    crate::alerts::shell::Config {
-        env,
-        user: alert_user(),
-        own: place.own_agents.join("alert"),
-        register: Some(paths.data.join("run/alerts")),
-    }
-}
-
-/// As whom alert agents run: as the user that people's scripts know, where there is one. // rules/cluster §17.2
-fn alert_user() -> Option<crate::alerts::shell::User> {
-    if !rustix::process::geteuid().is_root() {
-        return None;
-    }
-    let user = User::find("hacluster")?;
-    let ids = (user.uid, user.gid);
-    // In a user namespace of our own most users are not there.
-    let maps = [("/proc/self/uid_map", ids.0), ("/proc/self/gid_map", ids.1)];
-    let there = maps.iter().all(|(file, id)| is_mapped(file, *id));
-    there.then_some(crate::alerts::shell::User {
-        ids,
-        home: user.home,
-        name: user.name,
-    })
-}
-
-fn is_mapped(file: &str, id: u32) -> bool {
-    let text = std::fs::read_to_string(file).unwrap_or_default();
-    text.lines().any(|line| {
-        let mut numbers = line.split_whitespace().map(str::parse::<u64>);
-        let (first, _, count) = (numbers.next(), numbers.next(), numbers.next());
-        matches!((first, count), (Some(Ok(first)), Some(Ok(count)))
-            if (first..first + count).contains(&u64::from(id)))
-    })
 }
 
 /// Larger clusters, in resources times nodes, have no reasons in the log: looking for them would take what failover needs.
@@ -789,13 +705,7 @@ fn stop_all(place: &Place, calls: &[guard::StopCall]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn tools_of_agents_look_where_the_socket_is() {
-        assert_eq!(reached_by(&Paths::new(None)), []);
-        let own = reached_by(&Paths::new(Some("/srv/n1".into())));
-        assert_eq!(own, [("SYSTOLE_DIR".to_owned(), "/srv/n1".to_owned())]);
-    }
+    use crate::terms::NodeName;
 
     #[test]
     fn the_guard_ends_what_a_stop_does_not_find() {

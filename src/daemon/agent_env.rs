@@ -1,0 +1,107 @@
+//! Directories and environment of the resource, fence and alert agents of this node.
+
+use std::ffi::OsString;
+
+use crate::executor::agent::Place;
+use crate::fencer;
+use crate::process::names::User;
+use crate::rpc::{NodeConfig, Paths};
+use crate::terms::NodeName;
+
+/// Where this node's agents find what they need.
+pub(super) fn place(paths: &Paths, name: &NodeName) -> Place {
+    let dir = &paths.data;
+    let ocf_root = std::env::var_os("OCF_ROOT").unwrap_or_else(|| OsString::from("/usr/lib/ocf"));
+    Place {
+        node: name.clone(),
+        ocf_root: ocf_root.into(),
+        own_agents: dir.join("agents"),
+        tools: dir.join("tools"),
+        rsctmp: paths.agent_state(),
+        secrets: dir.join("secrets"),
+        fence_agents: vec!["/usr/sbin".into()],
+        bus: None,
+        units: "/run/systemd/system".into(),
+        extra_env: reached_by(paths),
+    }
+}
+
+/// How the tools that agents call find this daemon. In the usual places they look there by themselves, and the directory
+/// would lead them to a socket that is not in it.
+fn reached_by(paths: &Paths) -> Vec<(String, String)> {
+    let dir = Some(paths.data.clone());
+    if Paths::new(dir).socket != paths.socket {
+        return Vec::new();
+    }
+    vec![("SYSTOLE_DIR".into(), paths.data.display().to_string())]
+}
+
+/// Where fence agents are, and their environment.
+pub(super) fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::shell::Config {
+    let place = place(paths, &config.name);
+    fencer::shell::Config {
+        node: config.name.clone(),
+        place: fencer::agent::Place {
+            agents: vec!["/usr/sbin".into(), paths.data.join("agents/fence")],
+            path: place.path(),
+            secrets: place.secrets.clone(),
+            extra_env: place.extra_env.clone(),
+        },
+    }
+}
+
+/// What alert agents find in their environment besides the event.
+pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts::shell::Config {
+    let place = place(paths, &config.name);
+    let mut env = vec![
+        ("PATH".into(), place.path()),
+        ("LANG".into(), "C".into()),
+        ("HA_SBIN_DIR".into(), place.tools.display().to_string()),
+    ];
+    env.extend(place.extra_env);
+    crate::alerts::shell::Config {
+        env,
+        user: alert_user(),
+        own: place.own_agents.join("alert"),
+        register: Some(paths.data.join("run/alerts")),
+    }
+}
+
+/// As whom alert agents run: as the user that people's scripts know, where there is one. // rules/cluster §17.2
+fn alert_user() -> Option<crate::alerts::shell::User> {
+    if !rustix::process::geteuid().is_root() {
+        return None;
+    }
+    let user = User::find("hacluster")?;
+    let ids = (user.uid, user.gid);
+    // In a user namespace of our own most users are not there.
+    let maps = [("/proc/self/uid_map", ids.0), ("/proc/self/gid_map", ids.1)];
+    let there = maps.iter().all(|(file, id)| is_mapped(file, *id));
+    there.then_some(crate::alerts::shell::User {
+        ids,
+        home: user.home,
+        name: user.name,
+    })
+}
+
+fn is_mapped(file: &str, id: u32) -> bool {
+    let text = std::fs::read_to_string(file).unwrap_or_default();
+    text.lines().any(|line| {
+        let mut numbers = line.split_whitespace().map(str::parse::<u64>);
+        let (first, _, count) = (numbers.next(), numbers.next(), numbers.next());
+        matches!((first, count), (Some(Ok(first)), Some(Ok(count)))
+            if (first..first + count).contains(&u64::from(id)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tools_of_agents_look_where_the_socket_is() {
+        assert_eq!(reached_by(&Paths::new(None)), []);
+        let own = reached_by(&Paths::new(Some("/srv/n1".into())));
+        assert_eq!(own, [("SYSTOLE_DIR".to_owned(), "/srv/n1".to_owned())]);
+    }
+}
