@@ -272,6 +272,7 @@ impl Router {
                 tracing::info!("fencing of {target} ({}): {how}", record.action);
                 self.step(Event::FencingEnded(record)).await;
             }
+            Out::PoweredOff(_) => {}
             Out::Panic(why) => {
                 tracing::error!("this node is told to fence itself: {why}");
                 // This daemon would be started anew, and what runs here would go on.

@@ -29,6 +29,15 @@ pub type Result = (std::result::Result<i32, Failure>, String);
 
 /// Runs an agent. A time limit is a result that nobody knows, never a success.
 pub async fn run(place: &Place, run: &AgentRun) -> Result {
+    run_until(place, run, std::future::pending()).await
+}
+
+/// Runs an agent, and kills it when `stop` completes.
+pub(super) async fn run_until(
+    place: &Place,
+    run: &AgentRun,
+    stop: impl Future<Output = ()>,
+) -> Result {
     let program = match find(place, &run.agent) {
         Ok(program) => program,
         Err(failure) => return (Err(failure), String::new()),
@@ -45,7 +54,7 @@ pub async fn run(place: &Place, run: &AgentRun) -> Result {
         lines.push_str(&format!("{name}={}\n", value.replace(['\n', '\r'], " ")));
     }
     let spec = spec(place, program.clone(), lines, run.timeout_ms);
-    let ended = process::run(spec, std::future::pending()).await;
+    let ended = process::run(spec, stop).await;
     let said = format!("{}\n{}", ended.stdout.text(), ended.stderr.text());
     tracing::debug!(
         device = %run.device, action = run.action, how = ?ended.how, ms = ended.run_ms, "fence agent ended"

@@ -120,7 +120,7 @@ impl Machine {
                 self.unlevel(&target, index);
                 Reply::Done
             }
-            Question::History { gather: false } => Reply::History(self.history.all()),
+            Question::History { gather: false } => Reply::History(self.history.visible()),
             Question::History { gather: true } => {
                 let others = self.peers.iter().filter(|peer| **peer != self.me);
                 let open: BTreeSet<NodeName> = others.cloned().collect();
@@ -157,7 +157,7 @@ impl Machine {
 
     pub(super) fn tell_gathered(&mut self, now: Now, out: &mut Out) {
         for ticket in self.tools.gathered(now) {
-            let all = Reply::History(self.history.all());
+            let all = Reply::History(self.history.visible());
             out.effect(Effect::Reply(ticket, all));
         }
     }

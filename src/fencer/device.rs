@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use crate::terms::{span, text};
 
 use super::vocab::{Action, Device, Features};
+use super::{SBD_AGENT, WATCHDOG_AGENT};
 
 /// How a device finds out whether it can fence a node (`pcmk_host_check`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,6 +98,27 @@ impl Device {
             .iter()
             .find(|(node, _)| node.eq_ignore_ascii_case(target));
         found.map_or(target.to_owned(), |(_, plug)| plug.clone())
+    }
+
+    /// Whether the output of `list` names the node, or its plug.
+    pub(super) fn is_listed(&self, target: &str, listed: &[String]) -> bool {
+        let alias = self.alias(target);
+        let same =
+            |name: &String| name.eq_ignore_ascii_case(&alias) || name.eq_ignore_ascii_case(target);
+        listed.iter().any(same)
+    }
+
+    /// Whether its `status` action reports a node's power. A fabric device reports access to storage,
+    /// and the others observe nothing.
+    pub(super) fn reports_power(&self, features: &Features) -> bool {
+        let is_fabric = self.provides_unfencing
+            || self.param("provides") == Some("unfencing")
+            || features.unfences
+            || !features.on_target.is_empty();
+        let is_passive = [SBD_AGENT, WATCHDOG_AGENT, "fence_kdump"].contains(&self.agent.as_str());
+        let has_status =
+            features.actions.contains("status") || self.action_param("status", "action").is_some();
+        has_status && !is_fabric && !is_passive
     }
 
     /// The action that is really run: a device that cannot reboot switches off. // rules/cluster §16.3

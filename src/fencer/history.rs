@@ -53,6 +53,13 @@ impl History {
         self.records.values().cloned().collect()
     }
 
+    /// The entries that tools show. Withdrawn operations are kept only so that a late notice cannot
+    /// reopen them.
+    pub(super) fn visible(&self) -> Vec<Record> {
+        let records = self.records.values();
+        records.filter(|it| !it.is_withdrawn()).cloned().collect()
+    }
+
     /// Counts what changed.
     pub(super) fn changes(&self) -> u64 {
         self.changes

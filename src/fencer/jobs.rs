@@ -6,7 +6,9 @@
 //!   start, monitor ─────────► monitor ────────┴─► queue of the device ──► agent ──► answer
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
+mod power;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
@@ -19,7 +21,7 @@ use super::slot;
 use super::step::{Now, Out};
 use super::vocab::{
     Action, AgentRun, Answer, AskId, Capability, Delay, Device, DeviceCall, DeviceVerb, Effect,
-    Failure, Features, Life, Message, PeerRun, Query, Reply, RunId, Target, Ticket,
+    Failure, Features, Life, Message, OpId, PeerRun, Query, Reply, RunId, Target, Ticket,
 };
 
 /// How long the output of `list` is good.
@@ -28,6 +30,8 @@ const LIST_GOOD_MS: u64 = 60_000;
 const METADATA_AGAIN_MS: (u64, u64) = (10_000, 160_000);
 /// A try that ends later than this part of its time is the last one.
 const RETRY_WITHIN_PERCENT: u64 = 70;
+/// How many cancellations are remembered for a [`PeerRun`] that they may have overtaken.
+const CANCELLATIONS_KEPT: usize = 64;
 
 /// Devices and their work.
 #[derive(Debug, Default)]
@@ -42,6 +46,8 @@ pub(super) struct Jobs {
     reading: BTreeMap<String, Reading>,
     jobs: Vec<Job>,
     queries: Vec<OpenQuery>,
+    cancelled: VecDeque<(OpId, AskId)>,
+    power: BTreeMap<NodeName, power::PowerQuery>,
     next: u64,
 }
 
@@ -93,6 +99,7 @@ struct Job {
 enum Kind {
     Fence {
         to: NodeName,
+        op: OpId,
         ask: AskId,
         term: Option<Term>,
     },
@@ -230,6 +237,10 @@ impl Jobs {
 
     /// A fencer wants a device to work.
     pub(super) fn fence(&mut self, now: Now, from: NodeName, run: PeerRun, out: &mut Out) {
+        if self.cancelled.contains(&(run.op.clone(), run.ask)) {
+            let answer = Answer::Ran(Err(Failure::withdrawn()));
+            return out.send(&from, Message::Answer(run.ask, answer));
+        }
         let Some(known) = self.devices.get(&run.device) else {
             let failure =
                 Failure::Failed(format!("No device configured for target '{}'", run.target));
@@ -252,6 +263,7 @@ impl Jobs {
             target: Some(run.target),
             kind: Kind::Fence {
                 to: from,
+                op: run.op,
                 ask: run.ask,
                 term: run.term,
             },
@@ -338,9 +350,27 @@ impl Jobs {
                 to,
                 ask,
                 term: Some(term),
+                ..
             } if *term < newest => {
                 if job.run.is_none() {
                     out.send(to, Message::Answer(*ask, Answer::OldTerm(newest)));
+                }
+                job.tries_left = 1;
+                job.run.is_some()
+            }
+            _ => true,
+        });
+    }
+
+    /// Drops a fencing job whose agent is not running. A running agent is not retried.
+    pub(super) fn cancel(&mut self, operation: &OpId, request: AskId, out: &mut Out) {
+        self.cancelled.truncate(CANCELLATIONS_KEPT - 1);
+        self.cancelled.push_front((operation.clone(), request));
+        self.jobs.retain_mut(|job| match &job.kind {
+            Kind::Fence { to, op, ask, .. } if op == operation && *ask == request => {
+                if job.run.is_none() {
+                    let answer = Answer::Ran(Err(Failure::withdrawn()));
+                    out.send(to, Message::Answer(*ask, answer));
                 }
                 job.tries_left = 1;
                 job.run.is_some()
@@ -359,7 +389,7 @@ impl Jobs {
         out: &mut Out,
     ) {
         let Some(at) = self.jobs.iter().position(|job| job.run == Some(run)) else {
-            return;
+            return self.power_run_ended(now, run, &result, output);
         };
         let job = &self.jobs[at];
         let result = match (&job.kind, result) {
@@ -477,6 +507,7 @@ impl Jobs {
             .into_iter()
             .for_each(|agent| out.effect(Effect::ReadFeatures(agent)));
         self.answer_queries(now, out);
+        self.advance_power_queries(now, out);
         self.begin_ready(now, out);
     }
 
@@ -549,13 +580,7 @@ impl Jobs {
             Check::None => Verdict::Yes,
             Check::Status => status(),
             Check::DynamicList => {
-                let alias = device.alias(target);
-                let lists = |names: &[String]| {
-                    let same = |name: &String| {
-                        name.eq_ignore_ascii_case(&alias) || name.eq_ignore_ascii_case(target)
-                    };
-                    yes(names.iter().any(same))
-                };
+                let lists = |names: &[String]| yes(device.is_listed(target, names));
                 let fails = query.list_failed.contains(id);
                 match &known.listed {
                     Some((at, names)) if fails || now.mono.since(*at) < LIST_GOOD_MS => {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
-use crate::terms::{NodeName, Term};
+use crate::terms::{NodeName, RscId, Term};
 
 use super::asked::Tools;
 use super::history::History;
@@ -18,6 +18,9 @@ use super::vocab::{
     OpId, Outcome, Record, Request, State,
 };
 
+/// [`Request::client`] of the operations that [`Event::Withdraw`] cancels.
+const COORDINATOR: &str = "coordinator";
+
 /// The fencer of one node.
 #[derive(Debug)]
 pub struct Machine {
@@ -29,6 +32,7 @@ pub struct Machine {
     pub(super) levels_by_hand: Vec<Level>,
     attributes: NodeAttributes,
     watchdogs: BTreeMap<NodeName, u64>,
+    renewing: BTreeSet<NodeName>,
     pub(super) jobs: Jobs,
     operations: Vec<Operation>,
     pub(super) history: History,
@@ -49,6 +53,7 @@ impl Machine {
             levels_by_hand: Vec::new(),
             attributes: BTreeMap::new(),
             watchdogs: BTreeMap::new(),
+            renewing: BTreeSet::new(),
             jobs: Jobs::of(Life(incarnation)),
             operations: Vec::new(),
             history: History::default(),
@@ -73,6 +78,8 @@ impl Machine {
         loop {
             self.jobs.settle(now, &mut out);
             for operation in &mut self.operations {
+                let target = &operation.request.target;
+                operation.target_renews = self.renewing.iter().any(|it| same_node(it, target));
                 operation.settle(now, &mut out);
             }
             self.end_operations(now, &mut out);
@@ -95,9 +102,9 @@ impl Machine {
         operations.chain(others).chain(self.tools.next_wake()).min()
     }
 
-    /// All known operations.
+    /// All known operations, except withdrawn ones.
     pub fn history(&self) -> Vec<Record> {
-        self.history.all()
+        self.history.visible()
     }
 
     fn take(&mut self, now: Now, event: Event, out: &mut Out) {
@@ -120,6 +127,14 @@ impl Machine {
             Event::Peers(peers) => self.peers_changed(now, peers, out),
             Event::TermSeen(term) => self.term_seen(term, out),
             Event::LeaseLost => self.jobs.life = self.jobs.life.next(),
+            Event::QueryPower(target) => {
+                if !same_node(&target, &self.me) && self.jobs.may_query_power(now, &target) {
+                    let levels = self.levels_for(&target);
+                    self.jobs.query_power(now, target, levels);
+                }
+            }
+            Event::Withdraw(target) => self.withdraw(now, &target, out),
+            Event::Renewing(nodes) => self.renewing = nodes,
             Event::Message(from, message) => self.message(now, from, message, out),
             Event::Unreachable(peer) => {
                 self.operations
@@ -180,7 +195,7 @@ impl Machine {
         };
         if let Some(running) = self.operations.iter_mut().find(same) {
             tracing::info!(target = %request.target, op = %running.id, "fencing is under way already");
-            running.waiters.push(request);
+            running.join(request);
             return;
         }
         let id = self.new_id();
@@ -188,17 +203,32 @@ impl Machine {
             target = %request.target, action = %request.action, client = request.client, op = %id,
             "fencing begins"
         );
-        let levels = self.levels.iter().chain(&self.levels_by_hand);
-        let levels: Vec<Level> = levels.cloned().collect();
-        let levels = topology::levels_for(&request.target, &levels, &self.attributes);
-        let same = |(name, _): &(&NodeName, &u64)| {
-            name.as_str().eq_ignore_ascii_case(request.target.as_str())
-        };
+        let levels = self.levels_for(&request.target);
+        let same = |(name, _): &(&NodeName, &u64)| same_node(name, &request.target);
         let watchdog_ms = self.watchdogs.iter().find(same).map_or(0, |(_, ms)| *ms);
         let peers = &self.peers;
         let operation = Operation::begin(now, id, request, peers, levels, watchdog_ms, out);
         self.publish(operation.record(now), out);
         self.operations.push(operation);
+    }
+
+    fn levels_for(&self, target: &NodeName) -> Vec<Vec<RscId>> {
+        let levels = self.levels.iter().chain(&self.levels_by_hand);
+        let levels: Vec<Level> = levels.cloned().collect();
+        topology::levels_for(target, &levels, &self.attributes)
+    }
+
+    fn withdraw(&mut self, now: Now, target: &NodeName, out: &mut Out) {
+        self.jobs.cancel_power_query(target, out);
+        for op in &mut self.operations {
+            let mut requests = std::iter::once(&op.request).chain(&op.waiters);
+            if same_node(&op.request.target, target)
+                && op.request.action.kills()
+                && requests.all(|request| request.client == COORDINATOR)
+            {
+                op.withdraw(now, out);
+            }
+        }
     }
 
     /// The newest success that is young enough to count for this request.
@@ -339,7 +369,12 @@ impl Machine {
                     .iter_mut()
                     .any(|op| op.answer(now, &from, ask, &answer));
             }
-            Message::Notice(notice) => self.learn(notice.record, out),
+            Message::Notice(notice) => {
+                if let Some(ask) = notice.cancel {
+                    self.jobs.cancel(&notice.record.op, ask, out);
+                }
+                self.learn(notice.record, out);
+            }
             Message::History(all) => {
                 all.into_iter().for_each(|record| self.recall(record));
                 self.tools.told(&from);
@@ -360,7 +395,7 @@ impl Machine {
     }
 
     fn learn(&mut self, record: Record, out: &mut Out) {
-        if self.is_own(&record) || !self.history.take(record.clone()) {
+        if self.is_own(&record) || !self.history.take(record.clone()) || record.is_withdrawn() {
             return;
         }
         // A person may have confirmed it on another node. Who vouched for an earlier loss says nothing of this one.
@@ -403,11 +438,16 @@ impl Machine {
                     by = outcome.delegate.as_deref().unwrap_or("nobody"),
                     "fenced"
                 ),
+                Err(why) if why.is_withdrawn() => {
+                    tracing::info!(target = %op.request.target, op = %op.id, "{why}");
+                }
                 Err(why) => {
                     tracing::error!(target = %op.request.target, op = %op.id, %why, "not fenced");
                 }
             }
-            out.effect(Effect::Ended(record));
+            if !record.is_withdrawn() {
+                out.effect(Effect::Ended(record));
+            }
             for request in std::iter::once(op.request).chain(op.waiters) {
                 out.effect(Effect::Done(request, op.id.clone(), outcome.clone()));
             }
@@ -423,9 +463,19 @@ impl Machine {
     fn tell_all(&self, record: &Record, out: &mut Out) {
         for peer in self.peers.iter().filter(|peer| **peer != self.me) {
             let record = record.clone();
-            out.send(peer, Message::Notice(Notice { record }));
+            out.send(
+                peer,
+                Message::Notice(Notice {
+                    record,
+                    cancel: None,
+                }),
+            );
         }
     }
+}
+
+fn same_node(a: &NodeName, b: &NodeName) -> bool {
+    a.as_str().eq_ignore_ascii_case(b.as_str())
 }
 
 #[cfg(test)]

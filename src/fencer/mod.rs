@@ -18,6 +18,7 @@ mod device;
 mod history;
 mod slot;
 mod topology;
+mod watchdog;
 
 pub mod agent;
 pub mod shell;

@@ -14,9 +14,10 @@ use super::choose::{Answers, Choice, capability};
 use super::step::{Now, Out};
 use super::topology::{self, Step};
 use super::vocab::{
-    Action, Answer, AskId, Delay, Failure, Life, Message, OpId, Outcome, PeerRun, Query, Record,
-    Request, State,
+    Action, Answer, AskId, Delay, Failure, Life, Message, Notice, OpId, Outcome, PeerRun, Query,
+    Record, Request, State,
 };
+use super::watchdog::{Progress, Wait};
 
 /// The built-in device: the node's own watchdog.
 pub(super) const WATCHDOG: &str = "watchdog";
@@ -59,6 +60,14 @@ pub(super) struct Operation {
     watchdog_ms: u64,
     /// Asks the target which life its fencer is in, should its own watchdog have to do it.
     target_ask: Option<AskId>,
+    /// The self-fence command has yet to be sent, or is due again.
+    self_fence_due: bool,
+    /// The target's run lease is still being renewed.
+    pub(super) target_renews: bool,
+    /// The target responds again: no further device or level is tried.
+    withdrawn: bool,
+    /// A device of the current level has acted, so the level must not be abandoned halfway.
+    level_begun: bool,
     pub(super) end: Option<Outcome>,
 }
 
@@ -66,7 +75,7 @@ pub(super) struct Operation {
 enum Phase {
     Querying,
     Executing,
-    Watchdog(Mono),
+    Watchdog(Wait),
 }
 
 #[derive(Debug)]
@@ -133,6 +142,10 @@ impl Operation {
             last: None,
             watchdog_ms,
             target_ask,
+            self_fence_due: true,
+            target_renews: false,
+            withdrawn: false,
+            level_begun: false,
             end: None,
         }
     }
@@ -159,7 +172,8 @@ impl Operation {
         }
         if self.target_ask == Some(ask) {
             if let Answer::Capable(life, _) = answer {
-                self.lives.insert(from.clone(), *life);
+                let known = self.lives.insert(from.clone(), *life);
+                self.self_fence_due |= known != Some(*life);
             }
             return true;
         }
@@ -172,6 +186,7 @@ impl Operation {
         }
         match answer {
             Answer::Ran(Ok(())) => self.step_done(now),
+            Answer::Ran(Err(failure)) if failure.is_withdrawn() => self.step_cancelled(),
             Answer::Ran(Err(failure)) => self.step_failed(failure.clone()),
             Answer::OldTerm(newest) => self.old_term(*newest),
             Answer::Capable(..) => {}
@@ -205,6 +220,28 @@ impl Operation {
         });
     }
 
+    /// Adds an equal request. It needs a result, so an earlier withdrawal no longer applies.
+    pub(super) fn join(&mut self, request: Request) {
+        self.withdrawn = false;
+        self.waiters.push(request);
+    }
+
+    /// Cancels the operation as far as that is still possible; see [`super::Event::Withdraw`].
+    pub(super) fn withdraw(&mut self, now: Now, out: &mut Out) {
+        if self.end.is_some() || std::mem::replace(&mut self.withdrawn, true) || self.level_begun {
+            return;
+        }
+        let Some(current) = &self.current else {
+            return self.fail(Failure::withdrawn());
+        };
+        // Only the node that has the job knows whether its agent runs. Its answer ends the step.
+        let notice = Notice {
+            record: self.record(now),
+            cancel: Some(current.ask),
+        };
+        out.send(&current.peer, Message::Notice(notice));
+    }
+
     /// Goes as far as it can.
     pub(super) fn settle(&mut self, now: Now, out: &mut Out) {
         if self.end.is_none() {
@@ -216,16 +253,40 @@ impl Operation {
         while self.phase == Phase::Executing && self.current.is_none() && self.end.is_none() {
             self.next(now, out);
         }
-        if matches!(self.phase, Phase::Watchdog(_)) {
+        if let Phase::Watchdog(wait) = &mut self.phase
+            && self.end.is_none()
+        {
+            if wait.take_resend(now.mono) {
+                self.self_fence_due = true;
+                self.query_target(out);
+            }
             self.tell_target(out);
         }
+    }
+
+    /// Asks the target again for its incarnation, without which it rejects the self-fence command. A
+    /// target that has answered and does not renew is left alone: it may have been reset already.
+    fn query_target(&mut self, out: &mut Out) {
+        let target = &self.request.target;
+        let is_unanswered = self.target_ask.is_some() && !self.lives.contains_key(target);
+        if !self.target_renews && !is_unanswered {
+            return;
+        }
+        let query = Query {
+            ask: *self.target_ask.get_or_insert_with(|| out.next_ask()),
+            term: self.request.term,
+            target: target.clone(),
+            action: self.request.action,
+            timeout_ms: self.request.timeout_ms,
+        };
+        out.send(target, Message::Query(query));
     }
 
     /// A target that can be reached ends itself at once; otherwise it would go on, and be taken for dead. // rules/cluster §16.9
     fn tell_target(&mut self, out: &mut Out) {
         let target = &self.request.target;
         if let Some(life) = self.lives.get(target).copied()
-            && self.target_ask.take().is_some()
+            && std::mem::take(&mut self.self_fence_due)
         {
             let run = PeerRun {
                 ask: out.next_ask(),
@@ -246,7 +307,7 @@ impl Operation {
     pub(super) fn next_wake(&self) -> Option<Mono> {
         let phase = match self.phase {
             Phase::Querying => Some(self.query_until),
-            Phase::Watchdog(until) => Some(until),
+            Phase::Watchdog(wait) => Some(wait.next_wake()),
             Phase::Executing => self.current.as_ref().map(|current| current.until),
         };
         phase.into_iter().chain(self.total_until).min()
@@ -285,7 +346,15 @@ impl Operation {
                     self.fail(Failure::TimedOut(NO_REPLY.to_owned()));
                 }
             }
-            Phase::Watchdog(until) if until <= now.mono => self.watchdog_done(now),
+            Phase::Watchdog(ref mut wait) => match wait.advance(now.mono, self.target_renews) {
+                Progress::Waiting => {}
+                Progress::Reset => self.watchdog_done(now),
+                Progress::StillRenewing => self.fail(Failure::Failed(format!(
+                    "watchdog fencing of {} failed: the node did not reset itself and still renews \
+                     its run lease",
+                    self.request.target
+                ))),
+            },
             Phase::Executing if self.current.as_ref().is_some_and(|c| c.until <= now.mono) => {
                 self.step_failed(Failure::TimedOut(NO_RESULT.to_owned()));
             }
@@ -347,7 +416,7 @@ impl Operation {
             .is_some_and(|levels| levels.iter().any(by_watchdog));
         if nobody && !named {
             if self.watchdog_ms > 0 && self.request.action.kills() {
-                self.phase = Phase::Watchdog(now.mono.plus(self.watchdog_ms));
+                self.await_watchdog(now);
             } else {
                 self.fail(Failure::NoDevice(self.request.target.clone()));
             }
@@ -358,12 +427,16 @@ impl Operation {
         self.total_until = Some(now.mono.plus(total));
     }
 
+    fn await_watchdog(&mut self, now: Now) {
+        self.phase = Phase::Watchdog(Wait::new(now.mono, self.watchdog_ms, self.target_renews));
+    }
+
     /// Time limits and delays of all devices that may take part.
     fn work_ms(&self) -> u64 {
         let action = self.request.action;
         let of = |device: &RscId, action: Action| {
             if device.as_str() == WATCHDOG {
-                return self.watchdog_ms;
+                return Wait::longest_ms(self.watchdog_ms);
             }
             let Some(c) = capability(&self.answers, device) else {
                 return 0;
@@ -397,6 +470,11 @@ impl Operation {
 
     /// The next thing to do; sets `current` or `end`.
     fn next(&mut self, now: Now, out: &mut Out) {
+        if self.withdrawn && (!self.level_begun || self.steps.is_empty()) {
+            // A device that failed is reported as such.
+            let failure = self.last.take().unwrap_or_else(Failure::withdrawn);
+            return self.fail(failure);
+        }
         if self.levels.is_none() {
             let step = |device: RscId| Step {
                 device,
@@ -413,6 +491,7 @@ impl Operation {
             return;
         }
         let Some(step) = self.steps.pop_front() else {
+            self.level_begun = false;
             let level = self.levels.as_mut().and_then(VecDeque::pop_front);
             match level {
                 Some(level) => self.steps = self.steps_of(&level),
@@ -421,7 +500,7 @@ impl Operation {
             return;
         };
         if step.device.as_str() == WATCHDOG && self.watchdog_ms > 0 {
-            self.phase = Phase::Watchdog(now.mono.plus(self.watchdog_ms));
+            self.await_watchdog(now);
             return;
         }
         match self.choose_for(&step) {
@@ -496,7 +575,23 @@ impl Operation {
         if current.step.must {
             self.delegate = Some(current.peer);
         }
+        self.level_begun = true;
         self.after_step();
+    }
+
+    /// The peer dropped the job without running the agent.
+    fn step_cancelled(&mut self) {
+        let Some(current) = self.current.take() else {
+            return;
+        };
+        if self.withdrawn {
+            return self.fail(Failure::withdrawn());
+        }
+        // A new request joined while the cancellation was on its way.
+        self.delay = self.request.delay;
+        if self.levels.is_some() {
+            self.steps.push_front(current.step);
+        }
     }
 
     fn after_step(&mut self) {

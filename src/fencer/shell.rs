@@ -45,6 +45,8 @@ pub enum Out {
         /// 0 or 7, or why there is none.
         result: Result<i32, Failure>,
     },
+    /// The power devices report this node as off: a reason to fence it now, not a proof.
+    PoweredOff(NodeName),
     /// This node must reset itself at once.
     Panic(String),
 }
@@ -140,6 +142,7 @@ pub fn start_with_term(
         tools: Arc::clone(&tools),
         ends: mpsc::unbounded_channel(),
         reading: BTreeSet::new(),
+        kills: BTreeMap::new(),
         out,
         show,
         place: Arc::new(config.place),
@@ -167,6 +170,8 @@ struct Shell {
     tools: Arc<Tools>,
     ends: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
     reading: BTreeSet<String>,
+    /// Kills a running agent.
+    kills: BTreeMap<RunId, oneshot::Sender<()>>,
     out: mpsc::UnboundedSender<Out>,
     show: watch::Sender<Arc<Vec<Record>>>,
     place: Arc<Place>,
@@ -195,6 +200,9 @@ impl Shell {
         if let Event::Features(agent, _) = &event {
             self.reading.remove(agent);
         }
+        if let Event::Ended { run, .. } = &event {
+            self.kills.remove(run);
+        }
         let mut effects = Vec::new();
         let now = Now {
             mono: Mono::now(),
@@ -216,6 +224,9 @@ impl Shell {
         }
         if changed {
             let history = self.machine.history();
+            // A withdrawn operation leaves the history without being counted.
+            self.began
+                .retain(|op, _| history.iter().any(|it| it.op == *op));
             let under_way = history.iter().filter(|it| it.completed_ms.is_none());
             for record in under_way.filter(|it| it.origin == self.node) {
                 self.began.entry(record.op.clone()).or_insert(now.mono);
@@ -241,6 +252,8 @@ impl Shell {
     fn carry_out(&mut self, effect: Effect) {
         let out = match effect {
             Effect::Run(run, call) => return self.start_agent(run, call),
+            Effect::Kill(run) => return self.kill_agent(run),
+            Effect::PoweredOff(node) => Out::PoweredOff(node),
             Effect::ReadFeatures(agent) => return self.read_features(agent),
             Effect::Send(to, message) => Out::Send(to, message),
             Effect::Done(request, op, outcome) => Out::Done(request, op, outcome),
@@ -256,14 +269,29 @@ impl Shell {
 
     fn start_agent(&mut self, run: RunId, call: AgentRun) {
         let (place, ends) = (Arc::clone(&self.place), self.ends.0.clone());
+        let (kill, killed) = oneshot::channel();
+        self.kills.insert(run, kill);
+        let stop = async move {
+            // A fencer that shuts down does not interrupt a power cycle.
+            if killed.await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        };
         tokio::spawn(async move {
-            let (result, output) = agent::run(&place, &call).await;
+            let (result, output) = agent::run_until(&place, &call, stop).await;
             let _ = ends.send(Event::Ended {
                 run,
                 result,
                 output,
             });
         });
+    }
+
+    fn kill_agent(&mut self, run: RunId) {
+        if let Some(kill) = self.kills.remove(&run) {
+            // The agent may have exited already.
+            let _ = kill.send(());
+        }
     }
 
     fn read_features(&mut self, agent: String) {

@@ -215,6 +215,21 @@ pub enum Failure {
     NoSecret(String),
 }
 
+/// Text of a withdrawn operation. It is not a variant of [`Failure`], which older peers could not
+/// decode.
+const WITHDRAWN: &str = "fencing was cancelled because the node responds again";
+
+impl Failure {
+    pub(super) fn withdrawn() -> Self {
+        Self::Failed(WITHDRAWN.to_owned())
+    }
+
+    /// Whether the operation was cancelled by [`Event::Withdraw`] before it affected the node.
+    pub fn is_withdrawn(&self) -> bool {
+        matches!(self, Self::Failed(text) if text == WITHDRAWN)
+    }
+}
+
 /// How an operation ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
@@ -229,6 +244,10 @@ pub struct Outcome {
 pub struct Notice {
     /// The operation as the history keeps it.
     pub record: Record,
+    /// Cancels the [`PeerRun`] of this operation with this number. Older peers ignore the field and
+    /// finish the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cancel: Option<AskId>,
 }
 
 /// One entry of the history. // rules/cluster §16.11
@@ -252,6 +271,12 @@ pub struct Record {
     pub state: State,
     /// Why it failed.
     pub reason: Option<String>,
+}
+
+impl Record {
+    pub(super) fn is_withdrawn(&self) -> bool {
+        self.reason.as_deref() == Some(WITHDRAWN)
+    }
 }
 
 /// State of an operation.
@@ -498,6 +523,16 @@ pub enum Event {
     TermSeen(Term),
     /// This node holds no run lease any more: what it has offered is void.
     LeaseLost,
+    /// Asks the local power devices whether a suspected node is off; see [`Effect::PoweredOff`]. May
+    /// be sent at any rate: the fencer starts at most one query per second and node.
+    QueryPower(NodeName),
+    /// The node responds again: cancels the coordinator's operations against it. A running agent is
+    /// not retried, and its result is reported. A topology level in which a device has already acted
+    /// is completed, and so is an operation that another client also waits for.
+    Withdraw(NodeName),
+    /// The nodes whose run lease is still being renewed. They feed their watchdog, so watchdog
+    /// fencing does not succeed for them.
+    Renewing(BTreeSet<NodeName>),
     /// A fencer says something.
     Message(NodeName, Message),
     /// What was sent to a fencer did not arrive.
@@ -522,6 +557,10 @@ pub enum Event {
 pub enum Effect {
     /// Run a fence agent; its end comes back as [`Event::Ended`].
     Run(RunId, AgentRun),
+    /// Kill a running agent whose result is no longer needed.
+    Kill(RunId),
+    /// The power devices report this node as off. That is a reason to fence it now, not a proof.
+    PoweredOff(NodeName),
     /// Read the metadata of an agent.
     ReadFeatures(String),
     /// Tell another fencer.

@@ -330,7 +330,8 @@ impl World {
                 Effect::Ended(record) => {
                     self.tell(n, 0, Word::Brain(Event::FencingEnded(record)));
                 }
-                Effect::Changed | Effect::Reply(..) => {}
+                Effect::PoweredOff(_) => {}
+                Effect::Changed | Effect::Reply(..) | Effect::Kill(_) => {}
                 Effect::Panic(_) => self.power_off(n, "panic"),
             }
         }

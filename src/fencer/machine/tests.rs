@@ -1,5 +1,7 @@
 //! Several fencers on a wire that carries their messages at once, and agents that end as told.
 
+mod takeover;
+
 use super::*;
 use crate::fencer::slot;
 use crate::fencer::vocab::{AgentRun, Life, PeerRun};
@@ -107,6 +109,11 @@ impl Net {
                     Effect::DeviceDone { call, result } => {
                         self.log.push(format!("{node}: call {call} {result:?}"));
                     }
+                    Effect::Kill(run) => {
+                        self.runs.retain(|it| (&it.0, it.1) != (&node, run));
+                        self.log.push(format!("{node}: kill"));
+                    }
+                    Effect::PoweredOff(target) => self.log.push(format!("{node}: {target} is off")),
                     Effect::Panic(_) => self.log.push(format!("{node}: panic")),
                     Effect::Reply(ticket, reply) => {
                         self.log.push(format!("{node}: tool {ticket} {reply:?}"));
@@ -556,11 +563,11 @@ fn watchdog_when_nobody_can() {
     net.tell("h1", event);
     net.fence("h1", "h2", Action::Off);
     assert_eq!(net.log(), "h2: panic", "a node that hears it goes at once");
+    net.deaf.insert("h2".into());
     net.at(4999);
     assert_eq!(net.log(), "");
     net.at(5000);
     assert_eq!(net.log(), "h1: done h2 by watchdog");
-    net.deaf.insert("h2".into());
     net.fence("h1", "h2", Action::Off);
     net.at(10_000);
     assert_eq!(net.log(), "h1: done h2 by watchdog");

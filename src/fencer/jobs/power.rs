@@ -1,0 +1,198 @@
+//! Power status queries for suspected nodes.
+//!
+//! They are not jobs: they take no slot of `pcmk_action_limit`, are not retried, and are killed when
+//! fencing needs their device.
+
+use std::collections::VecDeque;
+
+use crate::clock::Mono;
+use crate::fencer::device::{Check, hosts};
+use crate::fencer::step::{Now, Out};
+use crate::fencer::vocab::{AgentRun, Effect, Failure, RunId};
+use crate::terms::{NodeName, RscId};
+
+use super::{Job, Jobs, Kind, LIST_GOOD_MS, STATUS_OFF};
+
+/// Shortest time between the starts of two queries for one node.
+const INTERVAL_MS: u64 = 1_000;
+/// Time limit of an agent call, unless the device sets its own.
+const TIMEOUT_MS: u64 = 10_000;
+
+/// The current or latest query for one node.
+#[derive(Debug)]
+pub(super) struct PowerQuery {
+    began: Mono,
+    /// Devices still to be asked, by topology level. The node is off when one level is used up.
+    levels: VecDeque<VecDeque<RscId>>,
+    /// The running call of the first device of the first level.
+    call: Option<(RunId, Call)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Call {
+    /// Finds out whether the device can fence the node. The result is cached.
+    List,
+    Status,
+}
+
+impl PowerQuery {
+    fn device(&self) -> Option<&RscId> {
+        self.levels.front()?.front()
+    }
+
+    fn kill_call(&mut self, out: &mut Out) {
+        if let Some((run, _)) = self.call.take() {
+            out.effect(Effect::Kill(run));
+        }
+    }
+}
+
+impl Jobs {
+    /// Whether the rate limit allows a new query.
+    pub(in crate::fencer) fn may_query_power(&self, now: Now, target: &NodeName) -> bool {
+        self.power.get(target).is_none_or(|query| {
+            query.levels.is_empty() && now.mono.since(query.began) >= INTERVAL_MS
+        })
+    }
+
+    /// Starts a query. Without a topology, each device is a level of its own.
+    pub(in crate::fencer) fn query_power(
+        &mut self,
+        now: Now,
+        target: NodeName,
+        mut levels: Vec<Vec<RscId>>,
+    ) {
+        if levels.is_empty() {
+            levels = self.devices.keys().map(|id| vec![id.clone()]).collect();
+        }
+        let can_answer = |id: &RscId| self.power_call(now, id, &target).is_some();
+        levels.retain(|level| !level.is_empty() && level.iter().all(can_answer));
+        let query = PowerQuery {
+            began: now.mono,
+            levels: levels.into_iter().map(VecDeque::from).collect(),
+            call: None,
+        };
+        self.power.insert(target, query);
+    }
+
+    pub(in crate::fencer) fn cancel_power_query(&mut self, target: &NodeName, out: &mut Out) {
+        if let Some(query) = self.power.get_mut(target) {
+            query.kill_call(out);
+            query.levels.clear();
+        }
+    }
+
+    /// The next call of a device; none if it cannot report the power of this node.
+    fn power_call(&self, now: Now, id: &RscId, target: &NodeName) -> Option<Call> {
+        let known = self.devices.get(id)?;
+        let (device, target) = (&known.device, target.as_str());
+        let features = self.features_of(device);
+        if !device.reports_power(features?) {
+            return None;
+        }
+        match device.check(features)? {
+            Check::StaticList => device.names(target).then_some(Call::Status),
+            Check::None | Check::Status => Some(Call::Status),
+            Check::DynamicList => match &known.listed {
+                Some((_, names)) if device.is_listed(target, names) => Some(Call::Status),
+                Some((at, _)) if now.mono.since(*at) < LIST_GOOD_MS => None,
+                _ => Some(Call::List),
+            },
+        }
+    }
+
+    /// Whether fencing, or the device lookup that precedes it, uses the device or is about to.
+    fn is_needed_for_fencing(&self, now: Now, id: &RscId) -> bool {
+        let fences = |job: &Job| matches!(job.kind, Kind::Fence { .. } | Kind::List | Kind::Status);
+        let mut jobs = self.jobs.iter();
+        jobs.any(|job| job.device == *id && job.not_before <= now.mono && fences(job))
+    }
+
+    /// Must precede the start of jobs, so that a query is killed first.
+    pub(super) fn advance_power_queries(&mut self, now: Now, out: &mut Out) {
+        let mut queries = std::mem::take(&mut self.power);
+        for (target, query) in &mut queries {
+            self.advance_power_query(now, target, query, out);
+        }
+        self.power = queries;
+    }
+
+    fn advance_power_query(
+        &mut self,
+        now: Now,
+        target: &NodeName,
+        query: &mut PowerQuery,
+        out: &mut Out,
+    ) {
+        while !query.levels.is_empty() {
+            let Some(id) = query.device().cloned() else {
+                query.levels.clear();
+                return out.effect(Effect::PoweredOff(target.clone()));
+            };
+            let call = self.power_call(now, &id, target);
+            let Some(call) = call.filter(|_| !self.is_needed_for_fencing(now, &id)) else {
+                query.kill_call(out);
+                query.levels.pop_front();
+                continue;
+            };
+            if query.call.is_none() {
+                query.call = Some((self.start_power_call(&id, call, target, out), call));
+            }
+            return;
+        }
+    }
+
+    fn start_power_call(
+        &mut self,
+        id: &RscId,
+        call: Call,
+        target: &NodeName,
+        out: &mut Out,
+    ) -> RunId {
+        self.next += 1;
+        let run = RunId(self.next);
+        let device = &self.devices[id].device;
+        let (name, target) = match call {
+            Call::List => ("list", None),
+            Call::Status => ("status", Some(target.as_str())),
+        };
+        let (action, input) = device.input(name, target, self.features_of(device));
+        let call = AgentRun {
+            agent: device.agent.clone(),
+            device: id.clone(),
+            action,
+            input,
+            timeout_ms: device.timeout_ms(name, TIMEOUT_MS),
+            target: None,
+        };
+        out.effect(Effect::Run(run, call));
+        run
+    }
+
+    pub(super) fn power_run_ended(
+        &mut self,
+        now: Now,
+        run: RunId,
+        result: &Result<i32, Failure>,
+        output: &str,
+    ) {
+        for query in self.power.values_mut() {
+            let Some((_, call)) = query.call.take_if(|(running, _)| *running == run) else {
+                continue;
+            };
+            match (call, result) {
+                (Call::List, Ok(0)) => {
+                    if let Some(known) = query.device().and_then(|id| self.devices.get_mut(id)) {
+                        known.listed = Some((now.mono, hosts(output)));
+                    }
+                }
+                (Call::Status, Ok(STATUS_OFF)) => {
+                    query.levels[0].pop_front();
+                }
+                _ => {
+                    query.levels.pop_front();
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Power queries, withdrawal, and watchdog fencing of a node that renews its lease.
+
+use super::*;
+
+const DELAYED: &[(&str, &str)] = &[("pcmk_host_list", "h3"), ("pcmk_delay_base", "2s")];
+const CANCELLED: &str = "h1: done h3 failed: fencing was cancelled because the node responds again";
+
+fn cluster() -> Net {
+    let mut net = Net::new(&["h1", "h2", "h3"]);
+    net.features.actions.insert("status".into());
+    net
+}
+
+impl Net {
+    fn query_power(&mut self) -> String {
+        self.tell("h1", Event::QueryPower("h3".into()));
+        self.log()
+    }
+
+    fn fence_for_silence(&mut self, action: Action) {
+        let request = Request {
+            client: COORDINATOR.into(),
+            action,
+            ..request("h3")
+        };
+        self.fence_with("h1", request);
+    }
+
+    fn withdraw(&mut self) -> String {
+        self.tell("h1", Event::Withdraw("h3".into()));
+        self.log()
+    }
+
+    fn renewing(&mut self, nodes: &[&str]) {
+        let nodes = nodes.iter().map(|node| (*node).into()).collect();
+        self.tell("h1", Event::Renewing(nodes));
+    }
+}
+
+#[test]
+fn power_queries_are_rate_limited_and_leave_no_history() {
+    let mut net = cluster();
+    net.configure(&["h1"], &[("f", ALL)], &[]);
+    assert_eq!(net.query_power(), "h1: f status h3");
+    net.end(0);
+    net.at(999);
+    assert_eq!(net.query_power(), "");
+    net.at(1_000);
+    assert_eq!(net.query_power(), "h1: f status h3");
+    net.at(3_000);
+    assert_eq!(net.query_power(), "", "one is in flight");
+    net.end(2);
+    assert_eq!(net.log(), "h1: h3 is off");
+    assert_eq!(net.nodes["h1"].history(), []);
+}
+
+#[test]
+fn all_devices_of_a_level_must_report_off() {
+    let mut net = cluster();
+    net.configure(&["h1"], &[("a", ALL), ("b", ALL)], &["a,elsewhere", "a,b"]);
+    for (second, expected) in [
+        (0, "h1: b status h3"),
+        (2, "h1: b status h3; h1: h3 is off"),
+    ] {
+        assert_eq!(net.query_power(), "h1: a status h3");
+        net.end(2);
+        net.end(second);
+        assert_eq!(net.log(), expected);
+        net.at(net.ms + 1_000);
+    }
+}
+
+#[test]
+fn power_queries_list_a_device_once_and_skip_fabric_devices() {
+    let mut net = cluster();
+    let fabric = &[("pcmk_host_list", "h3"), ("provides", "unfencing")];
+    net.configure(&["h1"], &[("a", fabric), ("b", &[])], &[]);
+    assert_eq!(net.query_power(), "h1: b list -");
+    net.end_with(Ok(0), "h3");
+    net.end(0);
+    assert_eq!(net.log(), "h1: b status h3");
+    net.at(100_000);
+    assert_eq!(net.query_power(), "h1: b status h3");
+}
+
+#[test]
+fn fencing_kills_a_power_query() {
+    let mut net = cluster();
+    net.configure(&["h1"], &[("f", ALL)], &[]);
+    net.query_power();
+    net.fence("h1", "h2", Action::Off);
+    assert_eq!(net.log(), "h1: kill; h1: f off h2");
+    net.at(1_000);
+    assert_eq!(net.query_power(), "");
+}
+
+#[test]
+fn withdrawal_cancels_a_delayed_job_on_any_node() {
+    for node in ["h1", "h2"] {
+        let mut net = cluster();
+        net.configure(&[node], &[("f", DELAYED)], &[]);
+        net.fence_for_silence(Action::Off);
+        assert_eq!(net.withdraw(), CANCELLED);
+        net.at(5_000);
+        assert_eq!(net.log(), "");
+        assert!(net.nodes.values().all(|node| node.history().is_empty()));
+    }
+}
+
+#[test]
+fn withdrawal_ends_the_device_query() {
+    let mut net = cluster();
+    net.deaf.insert("h2".into());
+    net.fence_for_silence(Action::Off);
+    assert_eq!(net.withdraw(), CANCELLED);
+}
+
+#[test]
+fn withdrawal_reports_a_running_agent_and_does_not_retry() {
+    let failed = "h1: done h3 failed: device 'f' ended 'off' with 1";
+    for (rc, expected) in [(0, "h1: done h3 by h1"), (1, failed)] {
+        let mut net = cluster();
+        net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
+        net.fence_for_silence(Action::Off);
+        assert_eq!(net.withdraw(), "h1: f off h3");
+        net.end(rc);
+        assert_eq!(net.log(), expected);
+    }
+}
+
+#[test]
+fn withdrawal_does_not_abandon_a_level_halfway() {
+    let mut net = cluster();
+    net.configure(&["h1"], &[], &["a,b"]);
+    net.configure(&["h2"], &[("a", ALL), ("b", ALL)], &["a,b"]);
+    net.fence_for_silence(Action::Reboot);
+    net.withdraw();
+    (0..4).for_each(|_| net.end(0));
+    assert_eq!(
+        net.log(),
+        "h2: b off h3; h2: a on h3; h2: b on h3; h1: done h3 by h2"
+    );
+}
+
+#[test]
+fn withdrawal_leaves_an_operator_request_alone() {
+    let mut net = cluster();
+    net.configure(&["h1"], &[("f", DELAYED)], &[]);
+    net.fence_for_silence(Action::Off);
+    net.fence("h1", "h3", Action::Off);
+    assert_eq!(net.withdraw(), "");
+    net.at(2_000);
+    assert_eq!(net.log(), "h1: f off h3");
+}
+
+fn watchdog_cluster() -> Net {
+    let mut net = cluster();
+    let event = Event::Configured {
+        devices: Vec::new(),
+        levels: Vec::new(),
+        node_attributes: BTreeMap::new(),
+        watchdogs: BTreeMap::from([("h3".into(), 5_000)]),
+        slots: BTreeMap::new(),
+    };
+    net.tell("h1", event);
+    net.deaf.insert("h3".into());
+    net
+}
+
+#[test]
+fn the_watchdog_wait_counts_from_the_last_renewal() {
+    let mut net = watchdog_cluster();
+    net.fence("h1", "h3", Action::Off);
+    net.at(4_000);
+    net.renewing(&["h3"]);
+    net.at(8_000);
+    net.renewing(&["h2"]);
+    net.at(12_999);
+    assert_eq!(net.log(), "");
+    net.at(13_000);
+    assert_eq!(net.log(), "h1: done h3 by watchdog");
+}
+
+#[test]
+fn watchdog_fencing_fails_for_a_node_that_keeps_renewing() {
+    let mut net = watchdog_cluster();
+    net.renewing(&["h3"]);
+    net.fence("h1", "h3", Action::Off);
+    net.at(19_999);
+    assert_eq!(net.log(), "");
+    net.at(20_000);
+    let log = net.log();
+    assert!(log.contains("still renews its run lease"), "{log}");
+}
+
+#[test]
+fn the_self_fence_command_is_repeated() {
+    let mut net = watchdog_cluster();
+    net.fence("h1", "h3", Action::Off);
+    net.deaf.clear();
+    for ms in [1_000, 2_000] {
+        net.at(ms);
+        assert_eq!(net.log(), "h3: panic");
+    }
+    // After its reset the node is another incarnation, which the command does not affect.
+    net.nodes.insert("h3".into(), Machine::new("h3".into(), 77));
+    net.at(3_000);
+    assert_eq!(net.log(), "");
+}
