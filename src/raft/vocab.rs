@@ -351,8 +351,11 @@ impl Level {
     pub const FIRST: Self = Self(1);
     /// Entries, votes and snapshots are messages with numbered fields, on disk and between nodes.
     pub const NUMBERED: Self = Self(2);
+    /// The status section holds the ownership record, and leases carry what a node does when they
+    /// end. The encoding on disk is that of [`Self::NUMBERED`].
+    pub const OWNERSHIP: Self = Self(3);
     /// The greatest that this release speaks.
-    pub const OURS: Self = Self::NUMBERED;
+    pub const OURS: Self = Self::OWNERSHIP;
 
     /// Whether it need not be written; serde asks for a reference.
     pub(super) fn is_first(&self) -> bool {

@@ -8,6 +8,7 @@ use rustix::process::Signal;
 use systole::clock::boot_us;
 use systole::demo::cluster::Cluster;
 use systole::demo::lab::Lab;
+use systole::raft::Level;
 
 use crate::cluster::{Stage, lab_of, on_stage_with};
 use crate::released::{released, unpack_program};
@@ -71,7 +72,7 @@ fn replace_all(stage: &Stage<'_>) {
         let words = ["cluster", "status", "--json"];
         let text = stage.cluster.crm("host1", &words).unwrap_or_default();
         let status: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
-        status["more"]["level"]["now"] == 2
+        status["more"]["level"]["now"] == Level::OURS.0
     };
     stage.cluster.wait("the level", 30_000, risen).unwrap();
     // Leases of the new kind take over from the old ones.

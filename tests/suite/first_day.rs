@@ -150,7 +150,8 @@ fn a_machine_that_has_only_just_joined_is_not_fenced() {
 fn who_joins_without_a_vote_costs_nobody_a_lease() {
     let mut cluster = Cluster::start();
     cluster.eventually("the voters promise leases", |c| {
-        c.file("log1").contains("the cluster's level is 2")
+        let raised = format!("the cluster's level is {}", systole::raft::Level::OURS);
+        c.file("log1").contains(&raised)
     });
     let address = free_addresses(1).remove(0);
     let token = cluster.say(1, "token --role learner");

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use systole::raft::{Member, Raft, State, Transport, TransportError};
+use systole::raft::{Level, Member, Raft, State, Transport, TransportError};
 use systole::rpc::{NodeConfig, Paths};
 use systole::terms::{DateTime, NodeId};
 use systole::xml::write::pretty;
@@ -21,6 +21,9 @@ use systole::xml::write::pretty;
 use super::fencing_live::free_addresses;
 use super::one_node::{SYSTOLE, guards_of};
 use super::released::{released, unpack_program};
+
+/// The level of a fully upgraded cluster.
+const OURS: u64 = Level::OURS.0 as u64;
 
 fn unpack(archive: &Path, into: &Path) {
     let unpacked = Command::new("tar")
@@ -252,6 +255,21 @@ impl Cluster {
         }
     }
 
+    /// Waits until the released cluster has reached its highest level, and returns that level.
+    fn await_released_level(&self) -> u64 {
+        let level = |n: usize, key: &str| {
+            let status = self.ok(&self.old, n, &["crm", "cluster", "status", "--json"]);
+            let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
+            // The first release does not report a level.
+            status["more"]["level"][key].as_u64().unwrap_or(1)
+        };
+        let highest = level(1, "ours");
+        self.until("the released cluster has its highest level", |_| {
+            (1..=3).all(|n| level(n, "now") == highest)
+        });
+        highest
+    }
+
     /// The level that a node of today's program sees, and what it says keeps it there.
     fn level(&self, n: usize) -> (u64, String) {
         let status = self.ok(
@@ -349,7 +367,7 @@ fn a_cluster_is_upgraded_node_by_node_while_somebody_writes() {
             cluster.replace(n, &new);
         }
         assert_eq!(cluster.ok(&new, 2, &["crm", "configure", "show"]), before);
-        assert_eq!(cluster.level(3), (2, String::new()));
+        assert_eq!(cluster.level(3), (OURS, String::new()));
 
         // Too late for a way back: the old program says so, and not only that it would delete the data.
         cluster.stop(3);
@@ -357,25 +375,33 @@ fn a_cluster_is_upgraded_node_by_node_while_somebody_writes() {
         let refused = cluster.run(&old, 3, &["daemon", "--dir", &home]);
         let text = [refused.stdout, refused.stderr].concat();
         let text = String::from_utf8_lossy(&text);
-        assert!(text.contains("UPGRADE THIS PROGRAM"), "{text}");
+        assert!(!refused.status.success(), "{text}");
+        let advice = ["UPGRADE THIS PROGRAM", "upgrade this node"];
+        assert!(advice.iter().any(|it| text.contains(it)), "{text}");
         cluster.start(&new, 3);
     }
 }
 
 fn upgrade(cluster: &mut Cluster, old: &Path, new: &Path) {
+    let level = cluster.await_released_level();
+    assert!(
+        level < OURS,
+        "this test expects a new level in each release"
+    );
     cluster.replace(3, new);
     cluster.until("n3 knows who holds the level back", |cluster| {
-        cluster.level(3) == (1, "upgrade all members: n1 speaks 1, n2 speaks 1".into())
+        let waits = format!("upgrade all members: n1 speaks {level}, n2 speaks {level}");
+        cluster.level(3) == (level, waits)
     });
     // There is a way back as long as the level is the old one.
     cluster.replace(3, old);
     cluster.replace(3, new);
     cluster.replace(2, new);
     cluster.until("only n1 holds it back", |cluster| {
-        cluster.level(2) == (1, "upgrade all members: n1 speaks 1".into())
+        cluster.level(2) == (level, format!("upgrade all members: n1 speaks {level}"))
     });
     cluster.replace(1, new);
     cluster.until("the level has risen", |cluster| {
-        (1..=3).all(|n| cluster.level(n) == (2, String::new()))
+        (1..=3).all(|n| cluster.level(n) == (OURS, String::new()))
     });
 }
