@@ -164,6 +164,7 @@ impl Machine {
                 self.review_online();
                 self.announce(now);
             }
+            Event::Restore(cib) => self.restore(now, &cib),
             Event::Members { nodes, witnesses } => {
                 self.members = nodes;
                 self.witnesses = witnesses;
@@ -222,6 +223,27 @@ impl Machine {
             self.begin(&name, Kind::default());
             let stamp = self.stamp();
             self.change(now, &name, &host, Some(value), stamp);
+        }
+    }
+
+    /// Takes over this node's values from before a reload. Their kind has no stamp, so the dampening that other nodes know wins.
+    fn restore(&mut self, now: Now, cib: &Cib) {
+        let mut before = Seen::default();
+        before.look(cib);
+        let host = self.name.clone();
+        let is_counted =
+            |name: &str| name.starts_with("fail-count-") || name.starts_with("last-failure-");
+        let is_own = |name: &&str| {
+            !is_counted(name)
+                && !name.starts_with('#')
+                && !matches!(*name, "shutdown" | "terminate")
+        };
+        for name in before.names().filter(is_own).collect::<BTreeSet<_>>() {
+            if let Some(value) = before.get(name, &host) {
+                self.attributes.entry(name.to_owned()).or_default();
+                let stamp = self.stamp();
+                self.change(now, name, &host, Some(value.to_owned()), stamp);
+            }
         }
     }
 

@@ -175,6 +175,8 @@ pub enum Event {
     Sent(NodeId, bool),
     /// The CIB is now this.
     Cib(Cib),
+    /// The CIB from before a reload. A leader of an older release drops this node's values, so they are set again.
+    Restore(crate::cib::Cib),
     /// Who belongs to the cluster.
     Members {
         /// All, this one included.

@@ -5,6 +5,7 @@
 //!   presence            fencing on            fencing off
 //!   Alive, new life     joins, history gone   the same
 //!   Alive, same life    here again            the same
+//!   Suspect             wait                  wait
 //!   Silent              lost: policy fences   wait
 //!   Expired             lost                  lost: it stopped by itself (proof: lease),
 //!                                             or was reset (proof: watchdog)
@@ -47,6 +48,12 @@ pub(super) enum Proof {
     Nothing,
 }
 
+/// The proof, and the fencing delegate, where a node's own watchdog did it.
+pub(super) const WATCHDOG: &str = "watchdog";
+
+/// The fencing delegate where an operator has confirmed the loss.
+pub(crate) const OPERATOR: &str = "a human";
+
 /// How a loss is proven, from the options in force.
 pub(super) fn proof(fencing_enabled: bool, no_quorum_policy: &str) -> Proof {
     if fencing_enabled {
@@ -65,6 +72,19 @@ pub(super) fn pledged(state: &Element) -> Option<Pledge> {
         watchdog_ms: state.get("watchdog-ms")?.parse().ok()?,
         disks: obeyed(state).map_or(Disks::NONE, |(_, disks)| disks),
     })
+}
+
+/// Whether a node stops its resources when its lease ends. One that has shut down has dismissed its guard.
+pub(super) fn is_bound_by_lease(state: &Element) -> bool {
+    state.get("lets-go") != Some("false") && state.get("expected") != Some("down")
+}
+
+/// Whether the node has been unfenced since it joined: its fence devices cut off storage, not power.
+pub(super) fn is_unfenced(state: &Element) -> bool {
+    let attributes = state.child("transient_attributes").into_iter();
+    attributes
+        .flat_map(Element::descendants)
+        .any(|pair| pair.get("name") == Some("#node-unfenced") && pair.get("value") != Some("0"))
 }
 
 /// What says of a node on which shared disks it obeys its slot.
@@ -107,7 +127,8 @@ pub(super) fn wanted(peer: Peer, state: Option<&Element>, proof: Proof, late: bo
                 Wanted::Here(incarnation)
             }
         }
-        Peer::Silent { .. } | Peer::Expired if left_cleanly => Wanted::Gone,
+        Peer::Suspect { .. } | Peer::Silent { .. } | Peer::Expired if left_cleanly => Wanted::Gone,
+        Peer::Suspect { .. } => Wanted::Undecided,
         Peer::Silent { heard } if heard || late => match proof {
             Proof::Fencing => Wanted::Gone,
             Proof::Lease | Proof::Nothing => Wanted::Undecided,
@@ -162,6 +183,7 @@ pub(super) fn write(
     name: &NodeName,
     wanted: Wanted,
     (pledge, proven): (Option<Pledge>, Option<&str>),
+    keeps_attributes: bool,
     now_s: i64,
 ) -> Option<Vec<Command>> {
     let mut state = Element::new("node_state")
@@ -202,7 +224,11 @@ pub(super) fn write(
             if known != Some(incarnation.to_string().as_str()) && !seeded(Bug::KeepOldHistory) {
                 // A new life of its daemon: what runs there must be looked at again, also where nothing is looked for at the
                 // start, and after a fencing, which may have been a person's word.
-                commands.extend(forget(&id.to_string()));
+                let id = id.to_string();
+                commands.push(forget_part(&id, "lrm"));
+                if !keeps_attributes {
+                    commands.push(forget_part(&id, "transient_attributes"));
+                }
                 if known.is_some() {
                     state.set(PROBE_ALL, "true");
                 }
@@ -298,7 +324,9 @@ pub(super) fn remote_fenced(name: &NodeName, by: &str, now_s: i64) -> Vec<Comman
     let state = remote_down(name)
         .with("node_fenced", now_s.to_string())
         .with("proof", by);
-    forgotten(name, state)
+    let mut commands = forgotten(name, state);
+    commands.push(super::ownership::release_all(name.as_str()));
+    commands
 }
 
 /// A guest ends with the host that it is in: the graph has that for its fencing, which nobody has to carry out. What it ran
@@ -335,7 +363,11 @@ pub(super) fn is_remote(cib: &Cib, name: &NodeName) -> bool {
 fn forget(id: &str) -> impl Iterator<Item = Command> {
     ["lrm", "transient_attributes"]
         .into_iter()
-        .map(move |part| Command::delete("status", Element::new(part).with("id", id)))
+        .map(move |part| forget_part(id, part))
+}
+
+fn forget_part(id: &str, part: &str) -> Command {
+    Command::delete("status", Element::new(part).with("id", id))
 }
 
 /// The entry of a node.
@@ -343,7 +375,7 @@ pub(crate) fn state_of(cib: &Cib, id: NodeId) -> Option<&Element> {
     state_by_id(cib, &id.to_string())
 }
 
-fn state_by_id<'a>(cib: &'a Cib, id: &str) -> Option<&'a Element> {
+pub(super) fn state_by_id<'a>(cib: &'a Cib, id: &str) -> Option<&'a Element> {
     cib.status()?
         .children()
         .find(|e| e.tag() == "node_state" && e.id() == Some(id))

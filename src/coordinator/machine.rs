@@ -8,7 +8,7 @@ use super::abort::{Abort, Completion};
 use super::join::{self, Proof, Wanted};
 use super::outcome::{self, Entry, Seen};
 use super::remote;
-use super::vocab::{Authority, Deed, Effect, Event, Lost, Order, Peer, Picture, WriteId};
+use super::vocab::{Authority, Deed, Effect, Event, Lost, Order, Peer, Picture, Startup, WriteId};
 use super::walk::{Limits, Walk};
 use crate::cib::config::options;
 use crate::cib::{Cib, Command};
@@ -20,13 +20,21 @@ use crate::terms::{
 };
 
 mod failure;
+mod gate;
 mod hold;
 mod membership;
 mod perform;
+mod release;
 mod repeat;
 mod results;
+mod startup;
 
+use gate::Gate;
 use repeat::{Asked, Repeats};
+pub(crate) use startup::BOOT;
+
+/// After a panic of the policy, the time for another node to take over before this one plans again.
+const PLAN_RETRY_MS: u64 = 5_000;
 
 /// What the machine is told once.
 #[derive(Debug, Clone)]
@@ -77,6 +85,21 @@ pub struct Machine {
     foreign: BTreeSet<(String, String)>,
     /// Our own orders, by node and resource, that were given up when the node fell silent.
     given_up: BTreeMap<(String, String), (OpKey, TransitionKey)>,
+    /// All members keep the ownership record.
+    checks_ownership: bool,
+    /// The last transition ended with actions that the ownership record blocks.
+    is_blocked: bool,
+    /// Owners, by node and resource, that were probed again because they blocked an action.
+    probed_again: BTreeSet<(String, String)>,
+    /// Addresses that were released from suspected nodes.
+    evicted: BTreeSet<(NodeId, String)>,
+    /// How each node's incarnation began.
+    startups: BTreeMap<NodeId, Startup>,
+    /// Leadership was offered to another node so that it can fence this one.
+    offered_handover: bool,
+    plan_failure: Option<String>,
+    /// From then on another failure to plan hands leadership over.
+    hand_over_after: Option<Mono>,
     now_s: i64,
 }
 
@@ -116,6 +139,8 @@ struct Shot {
 enum Purpose {
     /// A node's entry follows presence.
     Membership(NodeId),
+    /// Ownership entries of a node have expired.
+    Release(NodeId),
     /// An action of the graph is done once this is written.
     Confirms(ActionId, i64),
     /// The option that says whether there are watchdogs.
@@ -154,6 +179,14 @@ impl Machine {
             fencing_failures: BTreeMap::new(),
             foreign: BTreeSet::new(),
             given_up: BTreeMap::new(),
+            checks_ownership: false,
+            is_blocked: false,
+            probed_again: BTreeSet::new(),
+            evicted: BTreeSet::new(),
+            startups: BTreeMap::new(),
+            offered_handover: false,
+            plan_failure: None,
+            hand_over_after: None,
             now_s: 0,
         }
     }
@@ -174,10 +207,14 @@ impl Machine {
             }
             Event::Peer(id, peer) => self.on_peer(id, peer, effects),
             Event::Pledged(id, pledge) => drop(self.pledges.insert(id, pledge)),
+            Event::OwnershipKept => self.checks_ownership = true,
+            Event::Started(id, startup) => drop(self.startups.insert(id, startup)),
+            Event::Lapsed(id, lapse) => self.on_lapse(id, lapse, effects),
+            Event::PlanFailed { plan, why } => self.on_plan_failed(now, plan, why, effects),
             Event::CibChanged { before, after } => self.on_cib(&before, after, effects),
             Event::Planned { plan, graph } => self.on_planned(now, plan, *graph, effects),
             Event::Written { id, result } => self.on_written(id, result, effects),
-            Event::Fenced { key, result } => self.on_fenced(&key, result, effects),
+            Event::Fenced { key, result } => self.on_fenced(now, &key, result, effects),
             Event::FencedOutside { target, by } => self.on_fenced_outside(&target, &by, effects),
             Event::Done(key) => {
                 if let Some(id) = self.ours(&key) {
@@ -222,6 +259,7 @@ impl Machine {
             recheck_at: self.recheck_at,
             in_flight,
             in_vain: self.repeats.in_vain().to_vec(),
+            plan_failure: self.plan_failure.clone(),
         }
     }
 
@@ -256,6 +294,11 @@ impl Machine {
         self.lives.clear();
         self.ended.clear();
         self.pledges.clear();
+        self.startups.clear();
+        self.evicted.clear();
+        self.probed_again.clear();
+        self.offered_handover = false;
+        (self.plan_failure, self.hand_over_after) = (None, None);
         match authority {
             Authority::None => {}
             Authority::Leader(term) => {
@@ -325,7 +368,7 @@ impl Machine {
             self.next_plan += 1;
             self.asked_because = why;
             self.state = State::Planning(plan);
-            let (cib, transition) = (self.cib.clone(), self.next_transition);
+            let (cib, transition) = (self.planning_input(), self.next_transition);
             effects.push(Effect::Plan {
                 plan,
                 cib,
@@ -358,17 +401,37 @@ impl Machine {
         over
     }
 
+    /// The same input may well panic everywhere. The input may also have changed by the next attempt.
+    fn on_plan_failed(&mut self, now: Mono, plan: u64, why: String, effects: &mut Vec<Effect>) {
+        if !matches!(self.state, State::Planning(p) if p == plan) {
+            return;
+        }
+        self.state = State::Idle;
+        self.recheck_at = Some(now.plus(PLAN_RETRY_MS));
+        // The first failure may be due to this node's cache, which the planner has dropped by now.
+        match self.plan_failure.replace(why) {
+            None => self.want(Asked::News),
+            Some(_) => self.hand_over_after = self.hand_over_after.or(self.recheck_at),
+        }
+        if self.hand_over_after.take_if(|at| *at <= now).is_some() {
+            effects.push(Effect::HandOver);
+        }
+    }
+
     fn on_planned(&mut self, now: Mono, plan: u64, graph: Graph, effects: &mut Vec<Effect>) {
         if !matches!(self.state, State::Planning(p) if p == plan) {
             return; // Asked under an authority that is gone.
         }
         self.state = State::Idle;
+        (self.plan_failure, self.hand_over_after) = (None, None);
+        self.is_blocked = false;
         if self.want_plan.is_some() {
             return; // Something changed while it thought: `drive` asks again.
         }
         self.set_recheck(now, &graph);
         if graph.is_empty() {
             self.repeats.end();
+            self.probed_again.clear();
             effects.push(Effect::Settled {
                 transition: self.next_transition,
             });
@@ -403,12 +466,12 @@ impl Machine {
 
     /// Begins what may begin, and ends the transition when nothing is left in flight.
     fn walk(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let held = self.held();
+        let (held, gated) = (self.held(), self.gated_cib());
         let State::Walking(t) = &mut self.state else {
             return;
         };
         let per_node = usize::try_from(options::integer(&self.cib, "node-action-limit"));
-        let limits = Limits {
+        let mut limits = Limits {
             batch: usize::try_from(t.walk.graph.batch_limit).unwrap_or(0),
             per_node: match per_node {
                 Ok(0) | Err(_) => self.settings.actions_per_node.max(1),
@@ -418,6 +481,10 @@ impl Machine {
                 .ok()
                 .filter(|n| *n > 0),
         };
+        if matches!(self.authority, Authority::Alone(_)) {
+            // Stop budgets assume that independent resources stop in parallel.
+            (limits.batch, limits.per_node) = (0, usize::MAX);
+        }
         let cluster_delay = t.walk.graph.cluster_delay.ms;
         let fencing = t.walk.graph.fencing_timeout.ms;
         let deadline =
@@ -427,16 +494,31 @@ impl Machine {
                 return;
             };
             let floor = t.abort.as_ref().map(|a| a.priority);
-            let Some(action) = t.walk.begin_next(&limits, floor, &held, deadline) else {
+            let gate = Gate {
+                cib: gated.as_ref(),
+                peers: &self.peers,
+            };
+            let blocked = |action: &Action| !gate.blockers(action).is_empty();
+            let Some(action) = t.walk.begin_next(&limits, floor, &held, blocked, deadline) else {
                 break;
             };
-            self.begin(action, effects);
+            self.begin(now, action, effects);
         }
         let State::Walking(t) = &mut self.state else {
             return;
         };
-        if t.walk.in_flight().next().is_some() || t.abort.is_none() && t.walk.waits_for(&held) {
+        if t.walk.in_flight().next().is_some() {
             return;
+        }
+        if t.abort.is_none() {
+            let gate = Gate {
+                cib: gated.as_ref(),
+                peers: &self.peers,
+            };
+            if t.walk.waits_for(&held) || t.walk.ready_actions().any(|it| gate.delays(it)) {
+                return;
+            }
+            self.report_blocked(effects);
         }
         self.finish(now, effects);
     }

@@ -30,7 +30,7 @@ pub(super) fn may_run_on(cib: &Cib, action: &Action) -> Option<NodeName> {
 }
 
 /// Remote nodes with a connection of their own. What runs in a guest ends with the guest, which is a resource.
-fn remotes(cib: &Cib) -> impl Iterator<Item = &str> {
+pub(crate) fn remotes(cib: &Cib) -> impl Iterator<Item = &str> {
     let all = cib.section("resources").into_iter();
     let connection = |e: &&Element| {
         e.is("primitive")

@@ -26,13 +26,36 @@ pub enum Peer {
         /// Which life of its daemon this is.
         incarnation: u64,
     },
-    /// It is silent, and may still run what it ran.
+    /// It has missed a few heartbeats. Nothing irreversible follows.
+    Suspect {
+        /// False when it was never there since this daemon started.
+        heard: bool,
+    },
+    /// It has been silent for the loss timeout, and may still run what it ran.
     Silent {
         /// False when it was never there since this daemon started.
         heard: bool,
     },
     /// Its lease and its stop deadline have passed.
     Expired,
+}
+
+/// How an incarnation of a node began.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Startup {
+    /// Identifies the current boot of the machine; 0 if unknown.
+    pub boot: u64,
+    /// No reboot and no clean shutdown came between it and the previous incarnation.
+    pub resumed: bool,
+}
+
+/// For how long a node has provably gone without a lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Lapse {
+    /// Milliseconds since its last renewal.
+    pub unrenewed_ms: Option<u64>,
+    /// Milliseconds since the end of its run lease; none while that is valid.
+    pub expired_ms: Option<u64>,
 }
 
 /// Number of a write that the coordinator asked for.
@@ -50,6 +73,19 @@ pub enum Event {
     Peer(NodeId, Peer),
     /// What a node does when its lease runs out.
     Pledged(NodeId, Pledge),
+    /// All members keep the ownership record, so starts are checked against it from now on.
+    OwnershipKept,
+    /// How a node's incarnation began; sent before the node is reported alive.
+    Started(NodeId, Startup),
+    /// A node has gone without a lease.
+    Lapsed(NodeId, Lapse),
+    /// The policy panicked.
+    PlanFailed {
+        /// The request.
+        plan: u64,
+        /// The panic message.
+        why: String,
+    },
     /// A write was applied.
     CibChanged {
         /// The CIB before it.
@@ -172,6 +208,10 @@ pub enum Effect {
         /// `priority-fencing-delay`, in milliseconds.
         delay_ms: u64,
     },
+    /// The node responds again: cancel its fencing if the agent has not run yet.
+    Withdraw(NodeName),
+    /// Let another node lead, if one can.
+    HandOver,
     /// This life of a node was ended by fencing: it gets no lease any more.
     Condemn(NodeId, u64),
     /// Change the CIB.
@@ -200,11 +240,13 @@ impl Effect {
             | Self::Tell(..)
             | Self::Through(..)
             | Self::Fence { .. }
+            | Self::HandOver
             | Self::Write(..) => true,
             Self::Heard
             | Self::Life(..)
             | Self::Plan { .. }
             | Self::Condemn(..)
+            | Self::Withdraw(_)
             | Self::Settled { .. }
             | Self::Walked { .. }
             | Self::Say(_) => false,
@@ -225,4 +267,6 @@ pub struct Picture {
     pub in_flight: Vec<String>,
     /// What was done, and is wanted again as before, again and again.
     pub in_vain: Vec<String>,
+    /// Why the last attempt to plan failed, until one succeeds.
+    pub plan_failure: Option<String>,
 }

@@ -98,12 +98,13 @@ impl Walk {
     }
 
     /// The next action that may begin, within the limits, not below `floor` in priority, and bringing up none of the `held`
-    /// resources. It counts as in flight from here until `deadline(action)`.
+    /// resources, and not `blocked`. It counts as in flight from here until `deadline(action)`.
     pub(super) fn begin_next(
         &mut self,
         limits: &Limits,
         floor: Option<i64>,
         held: &BTreeSet<String>,
+        blocked: impl Fn(&Action) -> bool,
         deadline: impl Fn(&Action) -> Mono,
     ) -> Option<Action> {
         let below_batch = limits.batch == 0 || self.in_flight.len() < limits.batch;
@@ -118,7 +119,9 @@ impl Walk {
                 return false;
             }
             synapse.action.kind == ActionKind::Pseudo
-                || (below_batch && self.node_has_room(&synapse.action, limits))
+                || (below_batch
+                    && self.node_has_room(&synapse.action, limits)
+                    && !blocked(&synapse.action))
         })?;
         self.ready.remove(&turn);
         let action = self.graph.synapses[turn.synapse].action.clone();
@@ -132,7 +135,8 @@ impl Walk {
             .any(|action| brings_up_one_of(held, action))
     }
 
-    fn ready_actions(&self) -> impl Iterator<Item = &Action> {
+    /// Actions whose inputs are done and that have not begun.
+    pub(super) fn ready_actions(&self) -> impl Iterator<Item = &Action> {
         self.ready
             .iter()
             .map(|turn| &self.graph.synapses[turn.synapse].action)
@@ -322,7 +326,15 @@ mod tests {
     }
 
     fn begun(walk: &mut Walk, limits: Limits) -> Vec<String> {
-        let next = || walk.begin_next(&limits, None, &BTreeSet::new(), |_| Mono::default());
+        let next = || {
+            walk.begin_next(
+                &limits,
+                None,
+                &BTreeSet::new(),
+                |_| false,
+                |_| Mono::default(),
+            )
+        };
         std::iter::from_fn(next).map(|action| action.key).collect()
     }
 

@@ -142,6 +142,14 @@ pub enum Bug {
     ShorterTooSoon,
     /// Promises: a disk says that former voters count no more while their promises last.
     SettledTooSoon,
+    /// Takeover: a suspected node counts as lost at once.
+    SuspectIsLost,
+    /// Takeover: starts do not consult the ownership record.
+    OwnershipIgnored,
+    /// Takeover: the guard does not kill a resource at its deadline.
+    DeadlineIgnored,
+    /// Takeover: a run lease does not outlast the loss timeout.
+    ShortRunLease,
 }
 
 impl Bug {
@@ -195,6 +203,14 @@ impl Bug {
         Self::AloneUntold,
         Self::LeaseNotPassedOn,
         Self::GuardNotFed,
+    ];
+
+    /// Those that the simulated scenarios with a loss timeout and stop budgets must show.
+    pub const TAKEOVER: [Self; 4] = [
+        Self::SuspectIsLost,
+        Self::OwnershipIgnored,
+        Self::DeadlineIgnored,
+        Self::ShortRunLease,
     ];
 
     /// Those of two nodes without a witness, which every interleaving of two nodes must show.

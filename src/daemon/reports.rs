@@ -2,6 +2,7 @@
 //! written. What arrives while a write is under way goes into the next one, except what would hide a result of this
 //! one (`node::reports`).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
@@ -10,10 +11,12 @@ use crate::cib;
 use crate::clock::wall_s;
 use crate::executor::{self, Report};
 use crate::node::reports::{Life, Waiting};
+use crate::node::stop_rules::StopRules;
 use crate::raft::{ClientWrite, Raft};
 use crate::terms::{NodeId, NodeName};
 
 use super::deliver::Teller;
+use super::supervisor::Supervisor;
 
 /// For whoever writes, too.
 pub(super) use crate::node::reports::flatten;
@@ -23,6 +26,7 @@ pub(super) struct Writer {
     reports: mpsc::UnboundedSender<(Life, Vec<Report>)>,
     /// Counts the times this node began to act alone: what waited then is of no use any more.
     life: watch::Sender<u64>,
+    rules: watch::Sender<Option<Arc<StopRules>>>,
 }
 
 /// Between two attempts at the same write.
@@ -35,18 +39,30 @@ impl Writer {
         executor: executor::shell::Handle,
         (me, name): (NodeId, NodeName),
         teller: Teller,
+        supervisor: &Supervisor,
     ) -> Self {
         let (reports, inbox) = mpsc::unbounded_channel();
         let (life, lives) = watch::channel(0);
+        let rules = watch::Sender::default();
         let task = Task {
+            rules: rules.subscribe(),
             raft,
             executor,
             me,
             name,
             teller,
         };
-        tokio::spawn(task.write_all(inbox, lives));
-        Self { reports, life }
+        supervisor.spawn("the writer of results", task.write_all(inbox, lives));
+        Self {
+            reports,
+            life,
+            rules,
+        }
+    }
+
+    /// Sets the rules from which new claims get their undertakings.
+    pub(super) fn set_rules(&self, rules: Arc<StopRules>) {
+        self.rules.send_replace(Some(rules));
     }
 
     /// Takes reports; the executor hears when its pending entries are on disk at a majority.
@@ -63,6 +79,7 @@ impl Writer {
 
 /// Who does it.
 struct Task {
+    rules: watch::Receiver<Option<Arc<StopRules>>>,
     raft: Raft,
     executor: executor::shell::Handle,
     me: NodeId,
@@ -102,6 +119,7 @@ impl Task {
                 continue;
             }
             let cib = self.raft.local().cib.clone();
+            waiting.rules.clone_from(&self.rules.borrow());
             let Some((batch, command)) = waiting.next(&cib) else {
                 continue;
             };

@@ -12,7 +12,7 @@ use futures_util::FutureExt as _;
 use tokio::sync::mpsc;
 
 use super::deliver::Teller;
-use super::guard::{Feeder, Look};
+use super::guard::{Feeder, Look, Renewals};
 use super::outside;
 use super::remote::Links;
 use super::reports;
@@ -25,8 +25,8 @@ use crate::coordinator;
 use crate::executor;
 use crate::fencer;
 use crate::node::{self, Event, Member};
-use crate::presence;
-use crate::raft::{Change, Changes, Raft, Want};
+use crate::presence::{self, PeerState};
+use crate::raft::{Change, Changes, Level, Raft, Want};
 use crate::rpc::Peers;
 use crate::terms::{NodeId, NodeName, Term};
 
@@ -64,6 +64,15 @@ pub(super) struct Router {
     /// Starts a guard where there is none any more, and when that was done last.
     pub(super) new_guard: Box<dyn Fn() + Send + Sync>,
     pub(super) new_guard_at: Mono,
+    pub(super) guard_upgrade: GuardUpgrade,
+    /// For the presence thread, once the cluster level has the guard understand it.
+    pub(super) renewals: Option<Renewals>,
+    /// Where the guard publishes the end of the short lease.
+    pub(super) lease_file: Option<std::path::PathBuf>,
+    /// The fencing history as the state machine knows it.
+    pub(super) fencing_history: Arc<Vec<fencer::Record>>,
+    /// Counts the turns of the loop, for the supervisor.
+    pub(super) steps: Arc<AtomicU64>,
     /// When it is next looked for voters that are gone for good.
     pub(super) spare_at: Mono,
     /// The watchdog of this node.
@@ -71,6 +80,17 @@ pub(super) struct Router {
     /// What is counted of all this.
     pub(super) tally: Tally,
 }
+
+/// A guard outlives upgrades. It is replaced once, when the executor has probed all that it guards.
+#[derive(Debug, Default)]
+pub(super) struct GuardUpgrade {
+    /// Since when this node has been a member with an idle executor, recurring monitors aside.
+    quiet_since: Option<Mono>,
+    is_done: bool,
+}
+
+/// So long must a node have been quiet before its guard is replaced.
+const GUARD_UPGRADE_MS: u64 = 2_000;
 
 /// Where effects come from.
 pub(super) struct Inbox {
@@ -102,8 +122,13 @@ enum Input {
 const TICK: Duration = Duration::from_millis(100);
 
 impl Router {
-    /// Carries words until raft stops.
-    pub(super) async fn run(mut self, mut inbox: Inbox) {
+    /// Routes events until a component ends, and says which.
+    pub(super) async fn run(mut self, inbox: Inbox) -> String {
+        let Err(component) = self.route(inbox).await;
+        format!("{component} has ended unexpectedly")
+    }
+
+    async fn route(&mut self, mut inbox: Inbox) -> Result<std::convert::Infallible, &'static str> {
         let mut leadership = self.raft.leadership();
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -113,23 +138,18 @@ impl Router {
         loop {
             let input = tokio::select! {
                 biased;
-                effect = inbox.presence.recv() => match effect {
-                    Some(effect) => Input::Presence(effect),
-                    None => return,
-                },
+                effect = inbox.presence.recv() => Input::Presence(effect.ok_or("the failure detector")?),
                 change = inbox.changes.next() => Input::Change(change),
-                changed = leadership.changed() => match changed {
-                    Ok(()) => Input::Leadership,
-                    Err(_) => return,
-                },
-                Some(effect) = inbox.coordinator.recv() => Input::Coordinator(effect),
-                Some(out) = inbox.executor.recv() => Input::Executor(out),
-                Some(out) = inbox.fencer.recv() => Input::Fencer(out),
-                Some(effect) = inbox.attributes.recv() => Input::Attributes(effect),
+                changed = leadership.changed() => changed.map(|()| Input::Leadership).or(Err("raft"))?,
+                effect = inbox.coordinator.recv() => Input::Coordinator(effect.ok_or("the coordinator")?),
+                out = inbox.executor.recv() => Input::Executor(out.ok_or("the executor")?),
+                out = inbox.fencer.recv() => Input::Fencer(out.ok_or("the fencer")?),
+                effect = inbox.attributes.recv() => Input::Attributes(effect.ok_or("the attribute manager")?),
                 Some(ask) = inbox.asks.recv() => Input::Ask(ask),
                 Some(want) = inbox.wants.recv() => Input::Want(want),
                 _ = tick.tick() => Input::Tick,
             };
+            self.steps.fetch_add(1, Ordering::Relaxed);
             // As soon as it is known, and not only now and then: executor and fencer refuse older orders by it.
             let term = Term(self.newest.load(Ordering::Acquire));
             if term > self.node.term_told() {
@@ -137,7 +157,7 @@ impl Router {
             }
             match input {
                 Input::Change(Ok(Some(change))) => self.on_change(&change).await,
-                Input::Change(Ok(None)) => return,
+                Input::Change(Ok(None)) => return Err("raft"),
                 Input::Change(Err(missed)) => {
                     tracing::warn!(
                         "missed {missed} changes of the CIB; going on from the newest state"
@@ -272,7 +292,7 @@ impl Router {
                 tracing::info!("fencing of {target} ({}): {how}", record.action);
                 self.step(Event::FencingEnded(record)).await;
             }
-            Out::PoweredOff(_) => {}
+            Out::PoweredOff(name) => self.step(Event::PoweredOff(name)).await,
             Out::Panic(why) => {
                 tracing::error!("this node is told to fence itself: {why}");
                 // This daemon would be started anew, and what runs here would go on.
@@ -303,6 +323,36 @@ impl Router {
             self.level_told = level;
             self.presence.tell(presence::Event::Level(level)).await;
         }
+        if level >= Level::OWNERSHIP.0
+            && let Some(renewals) = self.renewals.take()
+        {
+            let renewals = std::sync::Mutex::new(renewals);
+            self.presence.on_renewal(move |view| {
+                renewals
+                    .lock()
+                    .expect("no panic while held")
+                    .send(view.until, view.heard);
+            });
+            self.step(Event::OwnershipKept).await;
+        }
+    }
+
+    fn upgrade_guard(&mut self, is_busy: bool) {
+        let (now, view) = (Mono::now(), self.presence.view());
+        let life = Some(view.incarnation).filter(|_| view.held);
+        let upgrade = &mut self.guard_upgrade;
+        if is_busy || !node::words::belongs(self.node.cib(), self.me, life) {
+            upgrade.quiet_since = None;
+        } else if now.since(*upgrade.quiet_since.get_or_insert(now)) >= GUARD_UPGRADE_MS {
+            upgrade.is_done = true;
+            let mut feeder = self.feeder.lock().expect("no panic while held");
+            if feeder.is_outdated() {
+                tracing::info!("replacing the guard, which runs an earlier binary");
+                self.new_guard_at = now;
+                (self.new_guard)();
+                feeder.dismiss();
+            }
+        }
     }
 
     async fn tick(&mut self) {
@@ -315,6 +365,17 @@ impl Router {
         }
         let executor = self.executor.picture();
         let (active, busy) = (!executor.active.is_empty(), executor.busy);
+        if !self.guard_upgrade.is_done {
+            self.upgrade_guard(executor.running.iter().any(|op| op.interval_ms == 0));
+        }
+        if let Some(local) = self.executor.local().take_change() {
+            self.step(Event::LocalResources(local)).await;
+        }
+        let history = self.fencer.history();
+        if !Arc::ptr_eq(&history, &self.fencing_history) {
+            self.fencing_history = Arc::clone(&history);
+            self.step(Event::FencingHistory(history)).await;
+        }
         let busy = busy || self.coordinator.picture().busy;
         self.step(Event::Tick { active, busy }).await;
         self.look_for_spare(Mono::now());
@@ -329,7 +390,10 @@ impl Router {
         if leadership.mine {
             for (id, state, ago_ms) in self.presence.view().peers {
                 // Of one that was never heard under this leader, another time is known better.
-                if !matches!(state, presence::PeerState::Suspect { heard: false }) {
+                if !matches!(
+                    state,
+                    PeerState::Suspect { heard: false } | PeerState::Lost { heard: false }
+                ) {
                     heard.insert(id, now.minus(ago_ms));
                 }
             }

@@ -2,6 +2,7 @@
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
@@ -17,30 +18,28 @@ use super::agent_env::{alert_config, fencer_config};
 use super::certificates::Certificates;
 use super::containers::Containers;
 use super::deliver::Teller;
-use super::guard::{self, Feeder, Look};
+use super::guard::{self, Feeder, Journal, Look, Renewals};
 use super::inputs::{self, Decided, Keeper};
 use super::remote::{self, Links};
 use super::reports;
-use super::route::{Inbox, Router};
+use super::route::{GuardUpgrade, Inbox, Router};
+use super::runtime;
 use super::service::Service;
 use super::shared::Shared;
 use super::stop::{self, Stopper};
+use super::supervisor::{Supervisor, Watched};
 use super::tally::Tally;
 use crate::cli::saved::Series;
 use crate::clock::{Mono, boot_us, wall_s};
 use crate::coordinator;
 use crate::counts;
-use crate::executor::{
-    self,
-    agent::{Place, systemd},
-};
+use crate::executor;
 use crate::graph::{self, Graph};
 use crate::node;
 use crate::policy::{self, Kept};
-use crate::process;
 use crate::raft::{self, MemberRole, Raft};
 use crate::rpc::{self, Doorkeeper, NodeConfig, Paths, Peers, Profile};
-use crate::terms::{CrmExit, OcfExit, Verb};
+use crate::terms::CrmExit;
 use crate::{fencer, presence};
 
 /// How a daemon is started.
@@ -148,13 +147,21 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         highest_term: Arc::clone(&newest),
         newest_voters: raft.newest_voters(),
     })?;
+    let guard_dir = runtime::guard_dir(&paths);
+    let startup = presence::Startup {
+        boot: runtime::boot_id(),
+        resumed: guard::is_there(&paths.data) || guard_dir.as_deref().is_some_and(Journal::exists),
+    };
+    presence.tell(presence::Event::Startup(startup)).await;
+    let (supervisor, mut failures) = Supervisor::new();
     let feeder = Arc::new(Mutex::new(Feeder::new(&paths.data)));
     let certificates =
         Certificates::start(raft.clone(), peers.clone(), keys.clone(), paths.clone())?;
     let containers = Containers::new(Arc::clone(&certificates), keys.clone(), raft.clone());
-    let (executor, executor_out) = executor::shell::start_with_term(
+    let (executor, executor_out) = executor::shell::start_with_register(
         executor_config(&paths, &config, &raft, &feeder, &containers),
         Arc::clone(&newest),
+        runtime::agent_register(&paths),
     );
     let (fencer, fencer_out) =
         fencer::shell::start_with_term(fencer_config(&paths, &config), Arc::clone(&newest));
@@ -177,7 +184,19 @@ async fn node(options: &Options) -> anyhow::Result<()> {
             *kept = Kept::default();
             kept
         });
-        plan(cib, before, &mut kept, &keeper)
+        let planned = catch_unwind(AssertUnwindSafe(|| plan(cib, before, &mut kept, &keeper)));
+        planned.unwrap_or_else(|panic| {
+            keeper.keep(Decided {
+                cib: cib.clone(),
+                now_s: wall_s(),
+                transition: before + 1,
+                series: Series::Error,
+                is_explained: false,
+                keep: crate::cib::config::options::integer(cib, Series::Error.option()),
+                outcome: 0,
+            });
+            resume_unwind(panic)
+        })
     };
     let (coordinator, coordinator_out) = coordinator::spawn(settings, Arc::new(planner));
 
@@ -234,7 +253,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     });
     let for_remotes =
         remote::serve_tools(Arc::clone(&service), config.admin_group.clone(), asked_in);
-    tokio::spawn(for_remotes);
+    supervisor.spawn("the service for remote nodes", for_remotes);
     let doorkeeper = Doorkeeper::load(&paths, config.cluster)?;
     let for_peers = Arc::clone(&service) as Arc<dyn rpc::PeerService>;
     let _peers_door = rpc::serve_peers(
@@ -246,7 +265,22 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     )
     .await?;
     let _tools_door = rpc::serve_tools(&paths.socket, &config.admin_group, service).await?;
-    start_guard(&paths, &program, &feeder).await;
+    guard::process::start(&paths, &program, &feeder).await;
+    let router_steps = Arc::default();
+    Watched {
+        router_steps: Arc::clone(&router_steps),
+        coordinator: coordinator.clone(),
+        executor: executor.clone(),
+        fencer: fencer.clone(),
+        raft: raft.clone(),
+    }
+    .start()
+    .context("failed to start the supervisor's thread")?;
+    if startup.resumed && raft.local().level() < raft::Level::OWNERSHIP {
+        attributes
+            .send(crate::attributes::Event::Restore(raft.local().cib.clone()))
+            .await;
+    }
 
     let state = raft.local();
     let role = state.members.get(&me).map_or(config.role, |m| m.role);
@@ -279,6 +313,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
             executor.clone(),
             (me, name.clone()),
             teller.clone(),
+            &supervisor,
         ),
         teller,
         asks: asks.clone(),
@@ -288,9 +323,14 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         describe: super::outside::describe(&paths.data, &config),
         new_guard: {
             let data = paths.data.clone();
-            Box::new(move || spawn_guard(&data, &program))
+            Box::new(move || guard::process::spawn(&data, &program))
         },
         new_guard_at: Mono::now(),
+        guard_upgrade: GuardUpgrade::default(),
+        renewals: Some(Renewals::new(&paths.data)),
+        lease_file: guard_dir.as_deref().map(Journal::lease_file),
+        fencing_history: Arc::default(),
+        steps: router_steps,
         spare_at: Mono::now(),
         watchdog: Look::new(config.watchdog.is_some()),
         tally: Tally::default(),
@@ -306,15 +346,21 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         wants: raft.wants().context("somebody else listens to raft")?,
     };
     let routing = tokio::spawn(router.run(inbox));
-    tokio::spawn(addresses.follow(raft.clone()));
-    tokio::spawn(super::anew::when_asked(
-        executor.clone(),
-        Some(raft.clone()),
-    ));
-    tokio::spawn(super::housekeeping::keep(raft.clone(), name.clone()));
+    supervisor.spawn("the address watcher", addresses.follow(raft.clone()));
+    supervisor.spawn(
+        "the reload handler",
+        super::anew::when_asked(executor.clone(), Some(raft.clone())),
+    );
+    supervisor.spawn(
+        "housekeeping",
+        super::housekeeping::keep(raft.clone(), name.clone()),
+    );
     if role.runs_resources() {
         let folder = executor.place().secrets.clone();
-        tokio::spawn(super::secrets::keep(raft.clone(), secrets_from, me, folder));
+        supervisor.spawn(
+            "the replication of secrets",
+            super::secrets::keep(raft.clone(), secrets_from, me, folder),
+        );
     }
     if let Some(file) = std::env::var_os(crate::clock::LAB_CLOCK) {
         tokio::spawn(super::housekeeping::follow_clock(file.into()));
@@ -330,10 +376,11 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         _ = interrupt.recv() => None,
         () = stopper.wanted() => None,
         why = raft.stopped() => Some(format!("raft has stopped: {why}")),
-        ended = routing => Some(format!("the daemon's loop has ended: {ended:?}")),
+        ended = routing => Some(ended.unwrap_or_else(|e| format!("the daemon's loop failed: {e}"))),
+        Some(why) = failures.recv() => Some(why),
     };
     if let Some(why) = broken {
-        // Without raft this node neither hears nor says what runs: its guard stops it in time.
+        // Resources keep running until the next daemon takes over, or the guard stops them.
         anyhow::bail!("{why}");
     }
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
@@ -560,203 +607,4 @@ fn plan(cib: &crate::cib::Cib, before: i64, kept: &mut Kept, keeper: &Keeper) ->
         );
     }
     Graph::default()
-}
-
-/// A guard outlives its daemon; only the first daemon of a node starts one. One that is just stopping what ran here
-/// before is waited for: the cluster is to see what is left then.
-async fn start_guard(paths: &Paths, program: &Path, feeder: &Mutex<Feeder>) {
-    let connected = || feeder.lock().expect("no panic while held").connect();
-    if connected() {
-        return;
-    }
-    spawn_guard(&paths.data, program);
-    let mut told = Mono::now();
-    while !connected() {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-        if Mono::now().since(told) < u64::from(GUARD_MS) {
-            continue;
-        }
-        told = Mono::now();
-        if !guard::is_there(&paths.data) {
-            tracing::error!("the guard does not answer, so nothing will be started on this node");
-            return;
-        }
-        tracing::warn!(
-            "what ran here before is still being stopped; this node takes part when that has ended"
-        );
-        // Nothing is wrong: systemd has to wait, too, if it is systemd that started this.
-        let more = sd_notify::NotifyState::ExtendTimeoutUsec(2_000 * GUARD_MS);
-        let _ = sd_notify::notify(&[more]);
-    }
-}
-
-/// How long a daemon waits for a guard that does not come, in milliseconds, and how often it says that it waits for one that
-/// is at work.
-const GUARD_MS: u32 = 30_000;
-
-/// Starts a guard. A second one waits until the first has ended.
-fn spawn_guard(data: &Path, program: &Path) {
-    let args = ["guard".as_ref(), "--dir".as_ref(), data.as_os_str()];
-    if let Err(e) = crate::process::detach(program, &args) {
-        tracing::error!("this node has no guard, so nothing can be started on it: {e}");
-    }
-}
-
-/// What `systole guard` does.
-pub fn guard_process(dir: Option<&Path>) -> ExitCode {
-    super::log::init();
-    let paths = Paths::of(dir);
-    let config = match NodeConfig::load(&paths) {
-        Ok(config) => config,
-        Err(e) => {
-            tracing::error!("{e}");
-            return ExitCode::from(CrmExit::CONFIG.0.try_into().unwrap_or(1));
-        }
-    };
-    let agents = paths.data.join("run/agents");
-    let watchdog = config.watchdog.as_ref().map(|watchdog| {
-        let timeout_ms = watchdog.timeout_ms().unwrap_or_else(|e| {
-            tracing::error!("the timeout of the watchdog is taken for 5s: {e}");
-            5_000
-        });
-        guard::Wanted {
-            device: watchdog.device.clone(),
-            timeout_ms,
-            slots: guard::Slots {
-                devices: config.sbd.clone().unwrap_or_default().devices,
-                node: config.name.to_string(),
-                marks: paths.data.clone(),
-            },
-        }
-    });
-    match guard::run(&guard::socket_of(&paths.data), watchdog.as_ref(), |calls| {
-        // A start that goes on unseen could end after its stop.
-        let killed = crate::process::kill_leftovers(&agents);
-        if killed > 0 {
-            tracing::warn!("killed {killed} agents that the daemon was running");
-        }
-        stop_all(&place(&paths, &config.name), calls)
-    }) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(e) => {
-            tracing::error!("the guard cannot listen: {e}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-/// Stops everything at once; what does not stop in time is killed. True when everything has certainly stopped.
-fn stop_all(place: &Place, calls: &[guard::StopCall]) -> bool {
-    let Ok(runtime) = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-    else {
-        return false;
-    };
-    let invocation = |call: &guard::StopCall| executor::Invocation {
-        agent: call.agent.clone(),
-        rsc: call.rsc.clone(),
-        task: Verb::Stop,
-        params: call.params.clone(),
-        timeout_ms: call.timeout_ms,
-        kill_process_only: false,
-    };
-    runtime.block_on(async {
-        let stops = calls.iter().map(|call| {
-            let invocation = invocation(call);
-            async move {
-                let never = std::future::pending();
-                let mut outcome =
-                    executor::shell::run_agent(place, invocation.clone(), None, None, never).await;
-                if outcome.rc != OcfExit::OK && systemd::is_unit(&call.agent) {
-                    let kill = executor::Invocation {
-                        task: systemd::KILL.into(),
-                        ..invocation
-                    };
-                    let never = std::future::pending();
-                    outcome = executor::shell::run_agent(place, kill, None, None, never).await;
-                }
-                tracing::warn!("{}: stopped by the guard: {}", call.rsc, outcome.rc.text());
-                outcome.rc == OcfExit::OK
-            }
-        });
-        let stopped = futures_util::future::join_all(stops).await;
-        // These have let go, and still call people's programs. They are asked once more, should one have only begun.
-        let goes_on = |call: &guard::StopCall, stopped: bool| {
-            stopped && ["vrrp", "VirtualServer"].contains(&call.agent.kind.as_str())
-        };
-        let all = || calls.iter().zip(stopped.iter().copied());
-        let rest = all().filter(|(call, stopped)| !goes_on(call, *stopped));
-        let rest = rest.map(|(call, _)| call.rsc.as_str()).collect();
-        // The guard is in the daemon's control group, so it finds those of resources there.
-        let base = process::ControlGroup::base(place.node.as_str());
-        executor::shell::kill_what_is_left(base.as_ref(), &place.node, rest);
-        // Agents that could not stop everything say whether that was all.
-        let left = all().filter(|(call, stopped)| !stopped || goes_on(call, *stopped));
-        let again = left.map(|(call, _)| {
-            let never = std::future::pending();
-            executor::shell::run_agent(place, invocation(call), None, None, never)
-        });
-        let ends = futures_util::future::join_all(again).await;
-        ends.iter().all(|end| end.rc == OcfExit::OK)
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::terms::NodeName;
-
-    #[test]
-    fn the_guard_ends_what_a_stop_does_not_find() {
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        let root = dir.path();
-        let agents = root.join("ocf/resource.d/test");
-        std::fs::create_dir_all(&agents).expect("writable");
-        let agent = agents.join("quick");
-        // Its daemon has written no number yet, so the stop finds nothing.
-        let text = "#!/bin/sh\n[ \"$1\" = start ] || exit 0\n\
-            setsid sleep 1000 </dev/null >/dev/null 2>&1 &\necho $! > \"$HA_RSCTMP/pid\"\n";
-        std::fs::write(&agent, text).expect("writable");
-        std::fs::set_permissions(&agent, Permissions::from_mode(0o755)).expect("ours");
-        let name = NodeName::from(format!("guard-{}", root.display()));
-        let place = Place {
-            ocf_root: root.join("ocf"),
-            rsctmp: root.to_owned(),
-            ..place(&Paths::new(Some(root.to_owned())), &name)
-        };
-        let call = guard::StopCall {
-            rsc: "quick".into(),
-            agent: crate::terms::AgentName::new("ocf", Some("test"), "quick"),
-            params: Vec::new(),
-            timeout_ms: 5000,
-        };
-        let start = executor::Invocation {
-            agent: call.agent.clone(),
-            rsc: call.rsc.clone(),
-            task: Verb::Start,
-            params: Vec::new(),
-            timeout_ms: 5000,
-            kill_process_only: false,
-        };
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .expect("a runtime");
-        let never = std::future::pending();
-        let started = executor::shell::run_agent(&place, start, None, None, never);
-        assert_eq!(runtime.block_on(started).rc, OcfExit::OK);
-        let pid = std::fs::read_to_string(root.join("pid")).expect("it was started");
-        let lives = || {
-            let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.trim()));
-            stat.is_ok_and(|stat| !stat.contains(") Z"))
-        };
-        assert!(lives());
-        assert!(stop_all(&place, &[call]));
-        let mut looks = 0..1000;
-        while lives() {
-            assert!(looks.next().is_some(), "it is still there");
-            std::thread::sleep(Duration::from_millis(10));
-        }
-    }
 }

@@ -35,13 +35,13 @@ impl Tally {
                     counts::WITHDRAWN.add([name]);
                 }
             }
-            PeerState::Suspect { heard: true } => {
+            PeerState::Suspect { heard: true } | PeerState::Lost { heard: true } => {
                 let life = self.lives.entry(id).or_default();
                 if !std::mem::replace(&mut life.1, true) {
                     counts::SUSPICIONS.add([name]);
                 }
             }
-            PeerState::Suspect { heard: false } => {}
+            PeerState::Suspect { heard: false } | PeerState::Lost { heard: false } => {}
             PeerState::Expired => drop(self.lives.remove(&id)),
         }
     }

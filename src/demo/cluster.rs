@@ -199,6 +199,7 @@ impl<'a> Cluster<'a> {
             argv.extend(["--profile", profile]);
         }
         let mut env = self.env(host);
+        env.push(("SYSTOLE_RUNTIME_DIR", "/run/systole".to_owned()));
         env.push((LAB_CLOCK, self.clock(host).display().to_string()));
         let job = self.lab.start(host, "daemon", &argv, &env)?;
         let mut daemons = self.daemons.lock().unwrap_or_else(PoisonError::into_inner);

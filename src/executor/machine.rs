@@ -70,6 +70,9 @@ pub struct Machine {
     alone: bool,
 }
 
+/// Stands for the coordinator's UUID in the key of an operation that none has ordered.
+const NO_COORDINATOR: &str = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+
 /// Orders whose keys are kept to recognise a repetition.
 const TAKEN: usize = 4096;
 
@@ -127,6 +130,12 @@ impl Machine {
             Event::Look(rsc) => self.look(now, &rsc),
             Event::Leaving => self.leaving = true,
             Event::KillAll => self.kill_all(effects),
+            Event::StopNow(addresses) => {
+                for rsc in addresses {
+                    self.stop_now(now, &rsc, effects);
+                }
+            }
+            Event::Interrupt(bound) => self.interrupt(&bound, effects),
             Event::Tick => {}
         }
         self.due(now);
@@ -434,6 +443,67 @@ impl Machine {
         }
     }
 
+    /// Queues a stop that no coordinator has ordered. A stop that has failed is not repeated.
+    fn stop_now(&mut self, now: Now, id: &RscId, effects: &mut Vec<Effect>) {
+        let Some(rsc) = self.resources.get(id) else {
+            return;
+        };
+        let running = rsc.running.as_ref().map(|running| &running.op);
+        let mut waiting = running
+            .into_iter()
+            .chain(&rsc.queue)
+            .filter(|op| !op.order.recurring());
+        let newest = waiting.next_back().map(|op| &op.order);
+        let Some(like) = newest
+            .or(rsc.last_order.as_deref())
+            .filter(|it| it.op.task != Verb::Stop)
+        else {
+            return;
+        };
+        let is_timing = |name: &str| {
+            matches!(
+                name,
+                "CRM_meta_interval"
+                    | "CRM_meta_timeout"
+                    | "CRM_meta_start_delay"
+                    | "CRM_meta_on_fail"
+                    | "CRM_meta_name"
+            )
+        };
+        let params = like.params.iter().filter(|(name, _)| !is_timing(name));
+        let order = Order {
+            // No election cancels it.
+            term: Term(u64::MAX),
+            key: TransitionKey {
+                action: self.next_call,
+                transition: -1,
+                target_rc: OcfExit::OK.0,
+                uuid: NO_COORDINATOR.to_owned(),
+            },
+            op: OpKey::new(id.clone(), Verb::Stop, 0),
+            params: params.cloned().collect(),
+            pending: Pending::None,
+            shutdown_lock: None,
+            ..like.clone()
+        };
+        self.accept(now, order, effects);
+    }
+
+    fn interrupt(&self, bound: &[RscId], effects: &mut Vec<Effect>) {
+        let running = self
+            .resources
+            .values()
+            .filter_map(|rsc| rsc.running.as_ref());
+        for running in running.filter(|it| needs_lease(&it.op.order)) {
+            if bound
+                .iter()
+                .any(|id| id.as_str() == running.op.order.op.rsc.base())
+            {
+                effects.push(Effect::Kill(running.run));
+            }
+        }
+    }
+
     /// What is repeated for a resource need not wait for its time.
     fn look(&mut self, now: Now, rsc: &RscId) {
         let known = self.resources.get_mut(rsc).into_iter();
@@ -498,6 +568,10 @@ impl Machine {
             if running >= self.limit && !stops {
                 continue;
             }
+            assert!(
+                rsc.running.is_none(),
+                "one operation at a time per resource"
+            );
             self.next_run += 1;
             running += 1;
             rsc.begin(now.mono, run, effects);

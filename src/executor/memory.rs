@@ -9,6 +9,19 @@ use super::vocab::{Effect, Execution, Invocation, Order, Outcome};
 /// Time for taking an address away when nothing else worked.
 const EMERGENCY_STOP_MS: u64 = 5000;
 
+/// The meta attributes that describe a clone.
+const CLONE_META: [&str; 9] = [
+    "clone",
+    "clone_max",
+    "clone_node_max",
+    "globally_unique",
+    "master_max",
+    "master_node_max",
+    "notify",
+    "promoted_max",
+    "promoted_node_max",
+];
+
 /// The memory of one resource.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Memory {
@@ -25,6 +38,8 @@ pub(super) struct Memory {
     /// Whether it may run here. Other than [`Memory::active`] it also knows what a probe found, what is being
     /// started, and what a failed start may have left.
     may_run: MayRun,
+    /// It may be promoted.
+    promoted: bool,
     /// What the guard was told of it last.
     told: MayRun,
 }
@@ -52,10 +67,14 @@ impl Memory {
         if starts && found {
             self.params = Some(plain(&order.params));
         }
+        if found && matches!(order.op.task, Verb::Monitor | Verb::Demote | Verb::Stop) {
+            self.promoted = outcome.rc.effective().0 == 8;
+        }
         match (&order.op.task, found) {
             (Verb::Stop, true) => self.may_run = MayRun::No,
             (Verb::Monitor, _) if outcome.rc.0 == 7 => self.may_run = MayRun::No,
-            (Verb::Monitor, false) => {}
+            // A notification may follow the stop.
+            (Verb::Monitor, false) | (Verb::Notify, _) => {}
             _ => self.may_run = self.stopped_as(order),
         }
     }
@@ -67,18 +86,33 @@ impl Memory {
             // However it ends: what it leaves is stopped as it was started, and not as what ran here before.
             self.params = Some(plain(&order.params));
         }
-        let promotes = order.op.task == Verb::Promote && !matches!(self.may_run, MayRun::Yes(_));
+        let promotes = order.op.task == Verb::Promote;
         if brings || promotes {
+            self.promoted = promotes;
             self.may_run = self.stopped_as(order);
         }
     }
 
+    /// The first call that takes the resource down: a demotion, if it may be promoted.
     fn stopped_as(&self, order: &Order) -> MayRun {
+        let mut params = self.params.clone().unwrap_or_else(|| plain(&order.params));
+        // Agents of clones decide by these how to stop.
+        let of_clone = |(name, _): &&(String, String)| {
+            let meta = name.strip_prefix("CRM_meta_").unwrap_or_default();
+            CLONE_META.contains(&meta)
+        };
+        if order.meta("clone").is_some() {
+            params.extend(order.params.iter().filter(of_clone).cloned());
+        }
         MayRun::Yes(Invocation {
             agent: order.agent.clone(),
             rsc: order.op.rsc.clone(),
-            task: Verb::Stop,
-            params: self.params.clone().unwrap_or_else(|| plain(&order.params)),
+            task: if self.promoted {
+                Verb::Demote
+            } else {
+                Verb::Stop
+            },
+            params,
             timeout_ms: EMERGENCY_STOP_MS,
             kill_process_only: false,
         })

@@ -7,6 +7,7 @@ mod vocab;
 
 mod boot;
 mod digests;
+mod local;
 mod machine;
 mod memory;
 mod recurring;

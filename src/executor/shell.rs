@@ -18,6 +18,7 @@ use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, OpKey, RscId, Stand
 use super::agent::find::{self, NotFound};
 use super::agent::{Place, lsb, metadata, ocf, systemd};
 use super::calls::Calls;
+use super::local::{Local, Observed};
 use super::machine::{Machine, Now};
 use super::said::{self, Heard, Said, Words};
 use super::vocab::{
@@ -101,9 +102,21 @@ pub struct Handle {
     picture: watch::Receiver<Picture>,
     place: Arc<Place>,
     said: Arc<Said>,
+    local: Arc<Local>,
+    steps: Arc<AtomicU64>,
 }
 
 impl Handle {
+    /// The resources that may run on this node.
+    pub(crate) fn local(&self) -> &Local {
+        &self.local
+    }
+
+    /// How many events the executor has handled.
+    pub(crate) fn steps(&self) -> u64 {
+        self.steps.load(Ordering::Relaxed)
+    }
+
     /// How many events wait for it.
     pub fn waiting(&self) -> usize {
         self.events.max_capacity() - self.events.capacity()
@@ -160,12 +173,26 @@ pub fn start_with_term(
     config: Config,
     newest: Arc<AtomicU64>,
 ) -> (Handle, mpsc::UnboundedReceiver<Out>) {
+    let register = config.run_dir.join("agents");
+    start_with_register(config, newest, register)
+}
+
+/// The same, with the directory in which running agents are registered. Each run writes there, so
+/// it should not be on a disk.
+pub(crate) fn start_with_register(
+    config: Config,
+    newest: Arc<AtomicU64>,
+    register: PathBuf,
+) -> (Handle, mpsc::UnboundedReceiver<Out>) {
     let (events, inbox) = mpsc::channel(QUEUE);
     let (out, outbox) = mpsc::unbounded_channel();
     let (show, picture) = watch::channel(Picture::default());
     let place = Arc::new(config.place.clone());
     prepare(&config);
-    let killed = process::kill_leftovers(&config.run_dir.join("agents"));
+    // An older release registers agents in the data directory.
+    let killed = process::kill_leftovers(&config.run_dir.join("agents"))
+        + process::kill_leftovers(&register);
+    let (local, steps) = (Arc::<Local>::default(), Arc::<AtomicU64>::default());
     if killed > 0 {
         tracing::warn!(
             killed,
@@ -189,7 +216,9 @@ pub fn start_with_term(
         show,
         place: Arc::clone(&place),
         said: Arc::clone(&said),
-        register: config.run_dir.join("agents"),
+        register,
+        local: Arc::clone(&local),
+        steps: Arc::clone(&steps),
         guard: config.guard,
         ready: config.ready,
     };
@@ -200,6 +229,8 @@ pub fn start_with_term(
             picture,
             place,
             said,
+            local,
+            steps,
         },
         outbox,
     )
@@ -249,6 +280,8 @@ struct Shell {
     place: Arc<Place>,
     said: Arc<Said>,
     register: PathBuf,
+    local: Arc<Local>,
+    steps: Arc<AtomicU64>,
     guard: Option<Guard>,
     ready: Option<Ready>,
 }
@@ -267,6 +300,7 @@ impl Shell {
             };
             if let Some(event) = event {
                 self.handle(event);
+                self.steps.fetch_add(1, Ordering::Relaxed);
             }
         }
     }
@@ -329,6 +363,7 @@ impl Shell {
                 Effect::Refused(op, why) => tracing::warn!(%op, %why, "order refused"),
                 Effect::KillGroup(rsc) => left.push(rsc),
                 Effect::MayRun(stop) => {
+                    self.local.set_may_run(&stop.rsc, true);
                     if let Some(guard) = self.guard.clone()
                         && !guard.0(&stop.rsc, Some(&stop))
                     {
@@ -336,6 +371,7 @@ impl Shell {
                     }
                 }
                 Effect::Gone(rsc) => {
+                    self.local.set_may_run(&rsc, false);
                     if let Some(guard) = &self.guard {
                         guard.0(&rsc, None);
                     }
@@ -364,7 +400,7 @@ impl Shell {
         &mut self,
         place: Arc<Place>,
         run: RunId,
-        call: Invocation,
+        mut call: Invocation,
         first: Option<(Guard, Invocation)>,
     ) {
         let (kill, stop) = oneshot::channel();
@@ -376,6 +412,8 @@ impl Shell {
             .and_then(|base| base.child(call.rsc.as_str()));
 
         let (register, said) = (self.register.clone(), Arc::clone(&self.said));
+        self.local.prepare(&mut call);
+        let (local, observed) = (Arc::clone(&self.local), Observed::from(&call));
         let ready = self.ready.clone().filter(|_| call.task == Verb::Start);
         tokio::spawn(async move {
             // These leave nothing behind that a group would have to hold, and moving into one takes time.
@@ -398,6 +436,7 @@ impl Shell {
                 }
                 Err(why) => Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why),
             };
+            local.observe(&observed, &outcome, group.as_ref());
             if let Some(group) = group.filter(|_| last) {
                 group.remove();
             }

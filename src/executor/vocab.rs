@@ -225,6 +225,10 @@ pub enum Event {
     Leaving,
     /// Stop deadline of a node that is alone: kill what runs for these resources and forget recurring operations.
     KillAll,
+    /// Stop these addresses without a command, and report it: their short lease has lapsed.
+    StopNow(Vec<RscId>),
+    /// The lease has ended: kill operations that bring these resources up. The ids have no instance number.
+    Interrupt(Vec<RscId>),
     /// Whoever asks may not know what was done here: tell it.
     Tell,
     /// Something about a resource is known without being asked: what is repeated for it runs now.

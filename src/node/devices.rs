@@ -7,7 +7,7 @@ use crate::coordinator;
 use crate::executor::{self, DeviceTask, RunId};
 use crate::fencer::{self, Device, DeviceCall, DeviceVerb, Failure, Level, LevelTarget};
 use crate::policy;
-use crate::terms::{Disks, ExecStatus, NodeName, OcfExit, Verb, span};
+use crate::terms::{Disks, ExecStatus, NodeName, OcfExit, Verb, span, text};
 use crate::xml::Element;
 
 /// Devices, levels and node attributes as this node's fencer should know them. // rules/cluster §16.1
@@ -167,8 +167,8 @@ fn pairs(element: &Element, tag: &str) -> BTreeMap<String, String> {
 
 /// Whether nodes are fenced here. // rules/cluster §16
 pub(crate) fn fencing_enabled(cib: &Cib) -> bool {
-    option(cib, &["fencing-enabled", "stonith-enabled"])
-        .is_none_or(|value| !matches!(value.as_str(), "false" | "no" | "off" | "0" | "n"))
+    let value = option(cib, &["fencing-enabled", "stonith-enabled"]);
+    value.as_deref().and_then(text::boolean).unwrap_or(true)
 }
 
 pub(crate) fn option(cib: &Cib, names: &[&str]) -> Option<String> {
@@ -184,11 +184,8 @@ pub(crate) fn option(cib: &Cib, names: &[&str]) -> Option<String> {
 pub(crate) fn goes_on_without_quorum(cib: &Cib) -> bool {
     let policy = option(cib, &["no-quorum-policy"]);
     let maintenance = option(cib, &["maintenance-mode"]);
-    matches!(policy.as_deref(), Some("ignore" | "freeze"))
-        || matches!(
-            maintenance.as_deref(),
-            Some("true" | "yes" | "on" | "1" | "y")
-        )
+    let policy = policy.unwrap_or_default().to_ascii_lowercase();
+    matches!(policy.as_str(), "ignore" | "freeze") || text::is_true(maintenance.as_deref())
 }
 
 /// Start, stop or monitor of a fence device, asked of the fencer.

@@ -10,10 +10,12 @@
 
 mod carry;
 mod lease;
+mod takeover;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::authority::Knowledge;
+use super::stop_rules::LocalResources;
 use super::vocab::{Effect, Event, Member, Now, Settings};
 use super::{devices, words};
 use crate::attributes;
@@ -26,6 +28,9 @@ use crate::presence::{self, PeerState};
 use crate::raft::Leadership;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{Disks, NodeId, NodeName, Pledge, Term};
+
+pub(crate) use takeover::loss_timeout_ms;
+use takeover::{Fencing, Takeover};
 
 /// What a node knows of itself and has told its machines.
 #[derive(Debug)]
@@ -67,6 +72,10 @@ pub struct Machine {
     watchdog_ms: u64,
     /// The shared disks on which its guard obeys.
     disks: Disks,
+    /// None below cluster level 3.
+    takeover: Option<Takeover>,
+    fencing: Fencing,
+    local: LocalResources,
 }
 
 impl Machine {
@@ -106,6 +115,9 @@ impl Machine {
             slots: BTreeMap::new(),
             watchdog_ms: 0,
             disks: Disks::NONE,
+            takeover: None,
+            fencing: Fencing::default(),
+            local: LocalResources::new(),
         }
     }
 
@@ -175,13 +187,25 @@ impl Machine {
             }
             Event::Presence(effect) => self.on_presence(now, effect, effects),
             Event::Coordinator(effect) => self.on_coordinator(now, effect, effects),
+            Event::Written(takeover::UNDERTAKINGS, result) => {
+                self.undertakings_written(result.is_ok())
+            }
             Event::Written(id, result) => {
                 let written = coordinator::Event::Written { id, result };
                 effects.push(Effect::Coordinator(written));
             }
             Event::Reports(reports) => self.on_reports(now, reports, effects),
             Event::Fenced(request, outcome) => fenced(&request, outcome, effects),
-            Event::FencingEnded(record) => fencing_ended(record, effects),
+            Event::FencingEnded(record) => {
+                if self.fencing_applies(&record) {
+                    fencing_ended(record, effects);
+                }
+                self.tell_renewing(effects);
+            }
+            Event::FencingHistory(history) => self.on_fencing_history(&history),
+            Event::PoweredOff(name) => self.powered_off(now, &name, effects),
+            Event::OwnershipKept => self.begin_takeover(now, effects),
+            Event::LocalResources(local) => self.on_local_resources(local),
             Event::Want(want) => self.on_want(now, want, effects),
             Event::Attributes(id, command) if self.alone => {
                 let result = self.write_overlay(now, &command, effects);
@@ -205,6 +229,8 @@ impl Machine {
         self.look_for_devices(now);
         self.pledge(now, effects);
         self.configure_fencer(now, effects);
+        self.tell_renewing(effects);
+        self.review_takeover(now, true, effects);
         effects.push(Effect::Configured(self.cib.clone()));
         effects.push(Effect::Shown(self.cib.clone()));
     }
@@ -264,12 +290,16 @@ impl Machine {
             (Some(b), Some(a)) => !b.ptr_eq(a),
             (b, a) => b.is_some() != a.is_some(),
         };
+        if !coordinator::ownership::is_unchanged(&before, &after) {
+            self.ownership_changed();
+        }
         let changed = coordinator::Event::CibChanged { before, after };
         effects.push(Effect::Coordinator(changed));
         if configured {
             effects.push(Effect::Configured(self.cib.clone()));
             self.look_for_devices(now);
             self.pledge(now, effects);
+            self.review_takeover(now, true, effects);
         }
         let watchdogs = devices::watchdogs(&self.cib, self.leases(None));
         let slots = devices::slots(&self.cib);
@@ -278,6 +308,7 @@ impl Machine {
             self.slots = slots;
             self.configure_fencer(now, effects);
         }
+        self.tell_renewing(effects);
         effects.push(Effect::Shown(self.cib.clone()));
     }
 
@@ -364,11 +395,14 @@ impl Machine {
                 self.cib = coordinator::stopping(&self.cib);
             }
             effects.push(Effect::Executor(executor::Event::Alone));
+            self.interrupt_starts(now, effects);
         } else if !alone && self.alone && !seeded(Bug::OverlayKept) {
             self.alone = false;
             self.index = now.index;
             self.cib = now.cib.clone();
             self.pledge(now, effects);
+            self.review_takeover(now, true, effects);
+            self.ownership_changed();
         }
         effects.push(Effect::Overlay(self.alone.then(|| self.cib.clone())));
         self.unheard += 1;
@@ -383,6 +417,9 @@ impl Machine {
             for (id, pledge) in &now.presence.pledges {
                 let pledged = coordinator::Event::Pledged(*id, *pledge);
                 effects.push(Effect::Coordinator(pledged));
+            }
+            for (id, startup) in &now.presence.startups {
+                effects.push(Effect::Coordinator(words::started(*id, *startup)));
             }
             for (id, state) in words::everybody(self.settings.me, &now.presence) {
                 let peer = coordinator::Event::Peer(id, words::peer(state));

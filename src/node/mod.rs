@@ -7,12 +7,16 @@
 mod vocab;
 
 mod authority;
+mod claims;
 mod machine;
 
 pub(crate) mod devices;
 pub(crate) mod reports;
+pub(crate) mod stop_plan;
+pub(crate) mod stop_rules;
 pub(crate) mod survivor;
 pub(crate) mod words;
 
 pub use machine::Machine;
+pub(crate) use machine::loss_timeout_ms;
 pub use vocab::{Effect, Event, Lease, Member, Now, Settings};

@@ -2,7 +2,10 @@
 //! coordinator alone. Whoever waits for a result sees it as a change of the CIB, or never.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
+use super::claims::Claims;
+use super::stop_rules::StopRules;
 use crate::cib::status::node_state::Place;
 use crate::cib::status::record::{self, Counting};
 use crate::cib::{self, Cib, Command};
@@ -14,6 +17,8 @@ use crate::terms::{NodeId, NodeName, TransitionKey};
 pub(crate) struct Batch {
     place: Place,
     reports: Vec<Report>,
+    /// For the undertakings in new claims; a remote node makes none.
+    rules: Option<Arc<StopRules>>,
 }
 
 impl Batch {
@@ -39,6 +44,7 @@ impl Batch {
         (!reports.is_empty()).then(|| Self {
             place: place.clone(),
             reports,
+            rules: None,
         })
     }
 
@@ -65,7 +71,17 @@ impl Batch {
                 Report::NotDone { .. } => return None,
             })
         });
-        let mut commands = flatten(commands.collect());
+        let claims = Claims {
+            cib,
+            place,
+            incarnation: life,
+            rules: self.rules.as_deref(),
+        };
+        let claims = self
+            .reports
+            .iter()
+            .flat_map(|report| claims.commands(report));
+        let mut commands = flatten(commands.chain(claims).collect());
         if commands.is_empty() {
             return None;
         }
@@ -103,6 +119,8 @@ pub(crate) struct Waiting {
     place: Place,
     life: Life,
     reports: VecDeque<Report>,
+    /// The node's current stop rules; none below cluster level 3.
+    pub(crate) rules: Option<Arc<StopRules>>,
 }
 
 impl Waiting {
@@ -111,6 +129,7 @@ impl Waiting {
             place: Place::new(me, name.clone()),
             life: (0, None),
             reports: VecDeque::new(),
+            rules: None,
         }
     }
 
@@ -146,7 +165,8 @@ impl Waiting {
     /// What is written next, and how; none when nothing waits that is for the CIB.
     pub(crate) fn next(&mut self, cib: &Cib) -> Option<(Batch, Command)> {
         loop {
-            let batch = Batch::next_at(&mut self.reports, &self.place)?;
+            let mut batch = Batch::next_at(&mut self.reports, &self.place)?;
+            batch.rules.clone_from(&self.rules);
             if let Some(command) = batch.command(cib, self.life.1) {
                 return Some((batch, command));
             }

@@ -15,8 +15,8 @@ use super::devices;
 /// The name of raft as a client of the fencer.
 const CLIENT: &str = "two-node";
 /// Of two nodes that hear each other no more, the one that led shoots first, unless the configuration decides it: this is
-/// how long the other one waits, in milliseconds.
-const HEAD_START_MS: u64 = 1_000;
+/// how long the other one waits, in milliseconds. It must exceed what a real device takes to log in and cut the power.
+const HEAD_START_MS: u64 = 10_000;
 /// Where the configuration names no time for a fence device, in milliseconds.
 const USUAL_MS: u64 = 60_000;
 

@@ -1,9 +1,12 @@
 //! The words of a node's brain.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::stop_plan::StopPlan;
+use super::stop_rules::{LocalResources, StopRules};
 use crate::attributes;
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
@@ -100,6 +103,14 @@ pub enum Event {
     Fenced(fencer::Request, fencer::Outcome),
     /// Any fencing has ended, anywhere.
     FencingEnded(fencer::Record),
+    /// The fencing history has changed.
+    FencingHistory(Arc<Vec<fencer::Record>>),
+    /// A power device reports a suspected node as off.
+    PoweredOff(NodeName),
+    /// The cluster level is such that all members keep the ownership record.
+    OwnershipKept,
+    /// The resources that may run on this node have changed.
+    LocalResources(LocalResources),
     /// Raft wants something.
     Want(Want),
     /// The attribute manager wants to write.
@@ -132,6 +143,12 @@ pub enum Effect {
     Attributes(attributes::Event),
     /// For the guard.
     Guard(Lease),
+    /// The plan for the guard, and the rules for the claims of resources that start from now on.
+    StopPlan(Arc<StopPlan>, Arc<StopRules>),
+    /// Two-node mode: how long the peer may be silent before it is fenced, in milliseconds.
+    LossTimeout(u64),
+    /// Let another node lead, if one can.
+    HandOver,
     /// For what keeps the connections to remote nodes: a newer term was seen.
     TermForRemotes(Term),
     /// Whether orders of other nodes are taken from now on.

@@ -7,7 +7,7 @@ use crate::coordinator::{self, Lost, Peer};
 use crate::executor::{self, Pending};
 use crate::fencer;
 use crate::graph::Task;
-use crate::presence::{PeerState, View};
+use crate::presence::{PeerState, Startup, View};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{Disks, NodeId, NodeName, Pledge, Term, TransitionKey, Verb};
 
@@ -18,10 +18,16 @@ pub(crate) const COORDINATOR: &str = "coordinator";
 pub(crate) fn peer(state: PeerState) -> Peer {
     match state {
         PeerState::Alive { incarnation } => Peer::Alive { incarnation },
-        PeerState::Suspect { .. } if seeded(Bug::SilenceIsProof) => Peer::Expired,
-        PeerState::Suspect { heard } => Peer::Silent { heard },
+        PeerState::Suspect { heard } => Peer::Suspect { heard },
+        PeerState::Lost { .. } if seeded(Bug::SilenceIsProof) => Peer::Expired,
+        PeerState::Lost { heard } => Peer::Silent { heard },
         PeerState::Expired => Peer::Expired,
     }
+}
+
+/// How a node's incarnation began, for the coordinator.
+pub(crate) fn started(id: NodeId, Startup { boot, resumed }: Startup) -> coordinator::Event {
+    coordinator::Event::Started(id, coordinator::Startup { boot, resumed })
 }
 
 /// Whether what runs here goes on without a lease: if the CIB says so, and the leader that granted the lease knew it.

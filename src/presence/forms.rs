@@ -2,6 +2,7 @@
 //! a frame; promises are messages with numbered fields (`proto/lease.proto`), and their frames are marked. Both may come over
 //! one connection, for nodes hear of a new level one after the other.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use prost::Message;
@@ -9,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use uuid::Uuid;
 
 use super::promise::Roll;
-use super::vocab::{Answer, Event, Grant, Question, Refusal, Renewal, Word};
+use super::vocab::{Answer, Event, Grant, Question, Refusal, Renewal, Startup, Word};
 use crate::terms::{Disks, NodeId, Pledge, Term};
 use crate::wire::lease;
 
@@ -147,7 +148,12 @@ fn from_question(question: &Question) -> lease::Question {
         node: node.0,
         life: *life,
     };
+    let suspicion = |(node, silent_ms): &(NodeId, u64)| lease::Suspicion {
+        node: node.0,
+        silent_ms: *silent_ms,
+    };
     lease::Question {
+        suspects: question.suspects.iter().map(suspicion).collect(),
         node: question.node.0,
         life: question.life,
         number: question.number,
@@ -162,7 +168,9 @@ fn from_question(question: &Question) -> lease::Question {
 }
 
 fn to_question(question: lease::Question) -> Question {
+    let suspects = question.suspects.iter();
     Question {
+        suspects: suspects.map(|it| (NodeId(it.node), it.silent_ms)).collect(),
         node: NodeId(question.node),
         life: question.life,
         number: question.number,
@@ -186,6 +194,10 @@ fn from_answer(answer: &Answer) -> lease::Answer {
         ends_in_ms: refusal.ends_in_ms,
         said: refusal.said.map(|(word, _)| from_word(word)),
         said_ago_ms: refusal.said.map_or(0, |(_, ago_ms)| ago_ms),
+        renewed_ago_ms: refusal.renewed_ago_ms,
+    };
+    let set = |set: &BTreeSet<NodeId>| lease::VoterSet {
+        nodes: set.iter().map(|node| node.0).collect(),
     };
     lease::Answer {
         number: answer.number,
@@ -193,6 +205,8 @@ fn from_answer(answer: &Answer) -> lease::Answer {
         promise_ms: answer.promise_ms,
         is_over: answer.is_over,
         refusals: answer.refusals.iter().map(refusal).collect(),
+        roll: Some(from_roll(answer.roll)),
+        voters: answer.voters.iter().map(set).collect(),
     }
 }
 
@@ -203,13 +217,17 @@ fn to_answer(answer: lease::Answer) -> Answer {
         said: refusal
             .said
             .map(|word| (to_word(word), refusal.said_ago_ms)),
+        renewed_ago_ms: refusal.renewed_ago_ms,
     };
+    let set = |set: lease::VoterSet| set.nodes.into_iter().map(NodeId).collect();
     Answer {
         number: answer.number,
         term: Term(answer.term),
         promise_ms: answer.promise_ms,
         is_over: answer.is_over,
         refusals: answer.refusals.into_iter().map(refusal).collect(),
+        roll: to_roll(answer.roll),
+        voters: answer.voters.into_iter().map(set).collect(),
     }
 }
 
@@ -237,6 +255,9 @@ fn from_word(word: Word) -> lease::Word {
         drift_ms: word.drift_ms,
         stop_ms: word.stop_ms,
         suspect_ms: word.suspect_ms,
+        loss_ms: word.loss_ms,
+        boot: word.startup.boot,
+        resumed: word.startup.resumed,
     }
 }
 
@@ -261,6 +282,11 @@ fn to_word(word: lease::Word) -> Word {
         drift_ms: word.drift_ms,
         stop_ms: word.stop_ms,
         suspect_ms: word.suspect_ms,
+        loss_ms: word.loss_ms,
+        startup: Startup {
+            boot: word.boot,
+            resumed: word.resumed,
+        },
     }
 }
 
@@ -277,6 +303,11 @@ mod tests {
         drift_ms: 100,
         stop_ms: 500,
         suspect_ms: 950,
+        loss_ms: 5_000,
+        startup: Startup {
+            boot: 99,
+            resumed: true,
+        },
     };
 
     async fn travelled<T: Form>(word: &T) -> (Vec<u8>, T) {
@@ -300,12 +331,14 @@ mod tests {
             word: WORD,
             doubts: vec![NodeId(1), NodeId(3)],
             dead: vec![(NodeId(3), 17)],
+            suspects: vec![(NodeId(4), 4_800)],
         });
         assert_eq!(travelled(&question).await.1, question);
         let refusal = |node, ends_in_ms, said| Refusal {
             node: NodeId(node),
             ends_in_ms,
             said,
+            renewed_ago_ms: said.map(|_| 0),
         };
         let disks = Disks::new([Some(Uuid::from_u128(7)), None]);
         let obeys = Word {
@@ -317,6 +350,8 @@ mod tests {
             term: Term(4),
             promise_ms: 10_000,
             is_over: true,
+            roll,
+            voters: vec![[1, 2].map(NodeId).into(), [2, 3].map(NodeId).into()],
             refusals: vec![refusal(1, -700, Some((obeys, 40))), refusal(3, 9_999, None)],
         });
         assert_eq!(travelled(&answer).await.1, answer);

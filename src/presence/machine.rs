@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::lives::Lives;
 use super::promise::{Holder, Judge, Lengths, Note, Notes, Roll, Voter, of_majority};
 use super::timing::Timing;
-use super::vocab::{Effect, Event, Grant, PeerState, Renewal, View};
+use super::vocab::{Effect, Event, Grant, PeerState, Renewal, Startup, View};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, Pledge, Term};
@@ -72,6 +72,11 @@ pub struct Machine {
     /// The voters promise leases by themselves; who leads grants none any more.
     promises: bool,
     promised: Promised,
+    /// Silence after which a suspected node is lost; 0 where suspicion is enough.
+    loss_ms: u64,
+    startup: Startup,
+    /// The renewal after which the short lease was last reported to have lapsed.
+    lapsed_after: Mono,
 }
 
 /// What a leader keeps while its term lasts.
@@ -143,6 +148,9 @@ impl Machine {
             longest_pause_ms: 0,
             promises: false,
             promised: Promised::new(),
+            loss_ms: 0,
+            startup: Startup::default(),
+            lapsed_after: Mono(0),
         }
     }
 
@@ -160,6 +168,7 @@ impl Machine {
         self.notice_pause(now);
         if self.promises {
             self.listen(now);
+            self.review_short_lease(now, effects);
             // What arrives too late helps no life that is over.
             self.give_up_a_life_in_vain(now);
             self.review_lease(now, effects);
@@ -172,7 +181,7 @@ impl Machine {
                 members,
             } => {
                 if voters != self.voters {
-                    self.promised.voters_changed(now);
+                    self.voters_changed(now);
                     self.ask_at = now;
                 }
                 self.voters = voters;
@@ -220,6 +229,10 @@ impl Machine {
                 }
             }
             Event::Pledge(pledge) => self.pledge = Some(pledge),
+            Event::Startup(startup) => self.startup = startup,
+            Event::LossTimeout(loss_ms) => self.loss_ms = loss_ms,
+            Event::ShortLeases(nodes) => self.promised.short_leases = nodes,
+            Event::PoweredOff(node) => self.promised.powered_off(node),
             Event::Tick => {}
         }
         self.settle(now, effects);
@@ -235,6 +248,9 @@ impl Machine {
         if self.promises || self.leader.is_some_and(|leader| leader != self.me) {
             at = at.min(self.ask_at);
         }
+        if let Some(lapses) = self.short_lease_ends() {
+            at = at.min(lapses);
+        }
         if self.held {
             at = at.min(self.lease_until.plus(1));
         } else if self.lets_go_until > now {
@@ -243,7 +259,9 @@ impl Machine {
         for (id, peer) in self.reign.iter().flat_map(|reign| &reign.peers) {
             at = match peer.state {
                 Some(PeerState::Expired) => at,
-                Some(PeerState::Suspect { .. }) => at.min(stopped_by(&self.timing, peer).plus(1)),
+                Some(PeerState::Suspect { .. } | PeerState::Lost { .. }) => {
+                    at.min(stopped_by(&self.timing, peer).plus(1))
+                }
                 Some(PeerState::Alive { .. }) | None => at.min(
                     peer.heard
                         .plus(patience(&self.timing, &self.hung_up, *id) + 1),
@@ -274,6 +292,9 @@ impl Machine {
             peers,
             pledges,
             lease_ends: self.lease_ends(now),
+            startups: self.promised.startups(),
+            lapses: self.lapses(now),
+            unheard: self.unheard(now),
             longest_lease_ms: match self.promises {
                 true => Lengths::AGREED.longest_ms,
                 false => self.timing.lease_ms,
@@ -509,6 +530,20 @@ impl Machine {
         self.review_lease(now, effects);
     }
 
+    /// When the short lease lapses, unless that has been reported already.
+    fn short_lease_ends(&self) -> Option<Mono> {
+        let is_open = self.loss_ms > 0 && self.held && self.heard_at > self.lapsed_after;
+        is_open.then(|| self.heard_at.plus(self.timing.lease_ms))
+    }
+
+    /// Runs before an answer is counted: a late renewal must not hide the gap before it.
+    fn review_short_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+        if self.short_lease_ends().is_some_and(|end| end <= now) {
+            self.lapsed_after = self.heard_at;
+            effects.push(Effect::ShortLeaseLapsed);
+        }
+    }
+
     /// The beginning and the end of a lease.
     fn review_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let until = match now < self.lets_go_until {
@@ -522,6 +557,7 @@ impl Machine {
         } else if until <= now && self.held && !seeded(Bug::LeaseNeverEnds) {
             self.held = false;
             self.lease_until = until;
+            self.startup.resumed = true;
             // From here on this node acts alone: whatever the cluster knows of it is out of date,
             // and it comes back as somebody new.
             self.be_somebody_new();
@@ -632,7 +668,7 @@ impl Machine {
             {
                 PeerState::Expired
             } else {
-                PeerState::Suspect {
+                PeerState::Lost {
                     heard: peer.ever_heard,
                 }
             };
@@ -677,6 +713,7 @@ fn majority_moment(
     })
 }
 
+mod detector;
 mod promised;
 
 pub use promised::PROMISES;

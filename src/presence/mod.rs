@@ -20,4 +20,5 @@ pub use notebook::Notebook;
 pub use promise::{LONGEST_LEASE_MS, Note, Roll};
 pub use shell::{Handle, OVERLAP_MS, Settings, Tls, spawn};
 pub use timing::Timing;
+pub(crate) use vocab::Startup;
 pub use vocab::{Answer, Effect, Event, Grant, PeerState, Question, Refusal, Renewal, View, Word};

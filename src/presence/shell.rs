@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use rustls::pki_types::ServerName;
@@ -75,7 +75,11 @@ pub struct Handle {
     /// Where each node listens for presence.
     addresses: Arc<Mutex<BTreeMap<NodeId, Vec<SocketAddr>>>>,
     view: watch::Receiver<View>,
+    on_renewal: Arc<OnceLock<OnRenewal>>,
 }
+
+/// Called on the presence thread with each view that extends the lease. It must not block.
+type OnRenewal = Box<dyn Fn(&View) + Send + Sync>;
 
 impl Handle {
     /// Tells the thread what happened. Waits while its queue is full.
@@ -87,6 +91,11 @@ impl Handle {
     /// Says where the nodes listen from now on.
     pub fn set_addresses(&self, addresses: BTreeMap<NodeId, Vec<SocketAddr>>) {
         *self.addresses.lock().expect("no panic while held") = addresses;
+    }
+
+    /// Has each renewal passed on from the presence thread itself, however busy the rest of the daemon is.
+    pub(crate) fn on_renewal(&self, call: impl Fn(&View) + Send + Sync + 'static) {
+        let _ = self.on_renewal.set(Box::new(call));
     }
 
     /// The newest picture.
@@ -119,8 +128,10 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
         events: events.clone(),
         addresses: Arc::default(),
         view,
+        on_renewal: Arc::default(),
     };
     let addresses = Arc::clone(&handle.addresses);
+    let view_in = (view_in, Arc::clone(&handle.on_renewal));
     std::thread::Builder::new()
         .name("presence".into())
         .spawn(move || {
@@ -153,7 +164,7 @@ async fn run(
     mut events_in: mpsc::Receiver<Event>,
     events: mpsc::Sender<Event>,
     effects_out: mpsc::UnboundedSender<Effect>,
-    view: watch::Sender<View>,
+    (view, on_renewal): (watch::Sender<View>, Arc<OnceLock<OnRenewal>>),
     addresses: Arc<Mutex<BTreeMap<NodeId, Vec<SocketAddr>>>>,
 ) {
     let machine = Machine::new(settings.node, settings.incarnation, settings.timing);
@@ -219,16 +230,21 @@ async fn run(
             }
         }
         let seen = machine.view(now);
-        count(&view.borrow(), &seen, now, settings.timing.lease_ms);
+        count(&view.borrow(), &seen, now);
+        let is_renewed = seen.held && seen.heard > view.borrow().heard;
+        if let Some(call) = on_renewal.get().filter(|_| is_renewed) {
+            call(&seen);
+        }
         view.send_replace(seen);
     }
 }
 
 /// How close it was, whenever the lease was renewed, and whether it ran out.
-fn count(before: &View, after: &View, now: Mono, lease_ms: u64) {
+fn count(before: &View, after: &View, now: Mono) {
     if before.held && !after.held {
         counts::LEASE_LOSSES.add();
     } else if before.held && after.until > before.until {
+        let lease_ms = after.until.since(after.heard).max(1);
         let left = before.until.since(now) as f64 / lease_ms as f64;
         counts::LEASE_MARGIN.add(left.min(1.0));
     }

@@ -1,10 +1,11 @@
-//! How long is long: the few durations from which detection and recovery follow.
+//! The durations of a timing profile. The loss timeout is a cluster option and not part of the profile.
 //!
 //! ```text
-//!  |<-- renew -->|            a node asks its leader this often
-//!  |<------ suspect ------>|  silence after which the leader calls a node lost (and fences it)
-//!  |<------------ lease ------------>|        how long a node may go on without an answer
-//!                                    |<-- stop deadline -->|  and then has to stop what it runs
+//!  |<- renew ->|                          heartbeat interval
+//!  |<-- suspect -->|                      only reversible actions follow
+//!  |<---- short lease ---->|              covers addresses that can move by themselves
+//!  |<---------- loss timeout -------->|   fencing may follow
+//!  |<------------- run lease ------------>|<- stop budget ->|
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -14,13 +15,13 @@ use serde::{Deserialize, Serialize};
 pub struct Timing {
     /// Between two renewals of a node.
     pub renew_ms: u64,
-    /// Silence after which a peer is suspected (and fenced where fencing is on).
+    /// Silence after which a peer is suspected.
     pub suspect_ms: u64,
-    /// Length of a run lease, from the moment a majority was last heard.
+    /// Length of the short lease, and the minimum length of a run lease.
     pub lease_ms: u64,
     /// What the leader adds to a lease before it calls it run out: clocks drift, threads wake late.
     pub drift_ms: u64,
-    /// After its lease ran out, a node has this long to stop what it runs before it is killed.
+    /// After its lease ran out, a node has this long to stop resources that have no stop budget.
     pub stop_deadline_ms: u64,
 }
 
@@ -51,6 +52,12 @@ impl Timing {
         drift_ms: 500,
         stop_deadline_ms: 5_000,
     };
+
+    /// Length of a run lease that outlasts every interruption shorter than the loss timeout.
+    pub(crate) fn run_lease_ms(&self, loss_ms: u64) -> u64 {
+        let outlasting = (loss_ms + 2 * self.renew_ms).min(super::LONGEST_LEASE_MS);
+        self.lease_ms.max(outlasting)
+    }
 
     /// The profile of this name: `fast`, `normal` or `wan`.
     pub fn profile(name: &str) -> Option<Self> {

@@ -64,6 +64,30 @@ pub struct Question {
     pub doubts: Vec<NodeId>,
     /// From who leads: lives that are proven to be dead.
     pub dead: Vec<(NodeId, u64)>,
+    /// From the leader: nodes to refuse if the voter has not heard them for so many milliseconds either.
+    pub suspects: Vec<(NodeId, u64)>,
+}
+
+/// How an incarnation of a node began.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Startup {
+    /// Identifies the current boot of the machine; 0 if unknown.
+    pub boot: u64,
+    /// It continues an earlier incarnation: no reboot and no clean shutdown came between.
+    pub resumed: bool,
+}
+
+/// The leader's proof that a node has gone without a lease. Both moments include clock drift.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lapse {
+    /// The node.
+    pub node: NodeId,
+    /// No majority has renewed its lease since then.
+    pub unrenewed_since: Option<Mono>,
+    /// It holds no run lease from then on.
+    pub expires: Option<Mono>,
+    /// A majority refuses the node until then, so the proof holds at least that long.
+    pub valid_until: Mono,
 }
 
 /// What becomes of a node without a lease, as it said itself.
@@ -75,8 +99,12 @@ pub struct Word {
     pub drift_ms: u64,
     /// Within this time it has stopped what it ran.
     pub stop_ms: u64,
-    /// It asks so often that it is lost when it is silent for so long.
+    /// Silence after which it is suspected, given its heartbeat interval.
     pub suspect_ms: u64,
+    /// Silence after which it may be declared lost; 0 if suspicion is enough.
+    pub loss_ms: u64,
+    /// How this incarnation began.
+    pub startup: Startup,
 }
 
 /// What a voter answers.
@@ -92,6 +120,10 @@ pub struct Answer {
     pub is_over: bool,
     /// What became of those whom the asker doubts.
     pub refusals: Vec<Refusal>,
+    /// The list of voters that the voter counts by.
+    pub roll: Roll,
+    /// That list, if it is newer than the one in the question.
+    pub voters: Vec<BTreeSet<NodeId>>,
 }
 
 /// A voter promises a node nothing for a while.
@@ -103,6 +135,8 @@ pub struct Refusal {
     pub ends_in_ms: i64,
     /// What the node said to this voter last, and how many milliseconds ago.
     pub said: Option<(Word, u64)>,
+    /// Milliseconds since the voter last promised the node anything; older releases do not say.
+    pub renewed_ago_ms: Option<u64>,
 }
 
 /// What happened.
@@ -162,6 +196,14 @@ pub enum Event {
     Condemned(NodeId, u64),
     /// What this node will do when its lease runs out, from now on.
     Pledge(Pledge),
+    /// How this daemon started. Sent before the first [`Event::Leadership`].
+    Startup(Startup),
+    /// Silence after which a suspected node is lost, in milliseconds. Without this event suspicion is enough.
+    LossTimeout(u64),
+    /// On the leader: nodes that hold addresses under the short lease.
+    ShortLeases(BTreeSet<NodeId>),
+    /// On the leader: a fence device reports this node as off, so the loss timeout need not pass.
+    PoweredOff(NodeId),
     /// Nothing but time.
     Tick,
 }
@@ -190,6 +232,10 @@ pub enum Effect {
     Pledged(NodeId, Pledge),
     /// On the leader: a majority is heard, or no longer.
     Majority(bool),
+    /// On the leader: how a node's incarnation began. Precedes the [`Effect::Peer`] that reports it alive.
+    Startup(NodeId, Startup),
+    /// This node's short lease has lapsed. The run lease may still be valid.
+    ShortLeaseLapsed,
 }
 
 /// What the leader knows of a node.
@@ -200,8 +246,13 @@ pub enum PeerState {
         /// Changes when the daemon there was started anew or acted alone.
         incarnation: u64,
     },
-    /// Silent for longer than the suspicion time. It may still run what it ran.
+    /// It has missed a few heartbeats. Only reversible actions may follow.
     Suspect {
+        /// False for a node that this daemon has never heard.
+        heard: bool,
+    },
+    /// Silent for the loss timeout, and refused by a majority. It may be fenced, and may still run its resources.
+    Lost {
         /// False for a node that this daemon has never heard: it is late rather than lost.
         heard: bool,
     },
@@ -237,4 +288,13 @@ pub struct View {
     pub lease_ends: Vec<(NodeId, Mono)>,
     /// No lease in the cluster lasts longer.
     pub longest_lease_ms: u64,
+    /// On the leader: how the incarnations of all nodes began, this one included.
+    #[serde(default)]
+    pub startups: Vec<(NodeId, Startup)>,
+    /// On the leader: nodes that a majority refuses.
+    #[serde(default)]
+    pub lapses: Vec<Lapse>,
+    /// Nodes that this voter has heard before and suspects now.
+    #[serde(default)]
+    pub unheard: Vec<NodeId>,
 }

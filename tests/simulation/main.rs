@@ -4,8 +4,8 @@
 
 use std::fmt::Write as _;
 
-use systole::daemon::simulation::{SCENARIOS, hunt, run};
-use systole::seeded::Bug;
+use systole::daemon::simulation::{SCENARIOS, TAKEOVER_SCENARIOS, hunt, run};
+use systole::seeded::{self, Bug};
 
 fn number(name: &str, usual: u64) -> u64 {
     std::env::var(name)
@@ -52,6 +52,36 @@ fn whole_nodes_keep_their_promises_under_faults() {
         }
     }
     assert!(failed.is_empty(), "\n{failed}");
+}
+
+#[test]
+fn takeover_is_safe_and_short_interruptions_cost_nothing() {
+    let from = number("SYSTOLE_SIM_FROM", 1);
+    for scenario in TAKEOVER_SCENARIOS {
+        for seed in from..from + number("SYSTOLE_SIM_SEEDS", 3) {
+            let report = run(seed, Some(scenario), 0, false);
+            assert_eq!(report.wrong, None, "{}", report.command_line());
+        }
+    }
+}
+
+#[test]
+fn each_takeover_bug_is_found() {
+    for bug in Bug::TAKEOVER {
+        let name = match bug {
+            Bug::SuspectIsLost => "interruptions-fencing",
+            Bug::ShortRunLease => "interruptions",
+            _ => "takeover",
+        };
+        let scenario = TAKEOVER_SCENARIOS.into_iter().find(|it| it.name == name);
+        let is_wrong = |bug, seed| {
+            seeded::seed(bug);
+            run(seed, scenario, 0, false).wrong.is_some()
+        };
+        let found = (1..=64).find(|seed| is_wrong(Some(bug), *seed) && !is_wrong(None, *seed));
+        println!("{bug:?}: seed {found:?} of {name}");
+        assert!(found.is_some(), "{bug:?} was not found in 64 seeds");
+    }
 }
 
 #[test]

@@ -62,7 +62,7 @@ fn parameter(name: &str, option: &ClusterOption, help: &str) -> Element {
     let kind = match option.kind {
         Kind::Boolean => "boolean",
         Kind::Integer | Kind::Count | Kind::Score => "integer",
-        Kind::Duration | Kind::Timeout => "time",
+        Kind::Duration | Kind::DurationBetween(..) | Kind::Timeout => "time",
         Kind::Percentage => "percentage",
         Kind::Text | Kind::Version => "string",
         Kind::Choice(_) => "select",

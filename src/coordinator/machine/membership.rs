@@ -1,6 +1,7 @@
 //! Presence becomes membership: every look compares what should be written with what is.
 
 use super::*;
+use crate::coordinator::ownership;
 use crate::seeded::{Bug, seeded};
 
 impl Machine {
@@ -87,19 +88,26 @@ impl Machine {
                     self.ensure_nodes_of_the_living(effects);
                 }
                 effects.push(Effect::Life(id, Some(incarnation)));
+                self.on_responding(id, before, effects);
             }
             // It may be heard again in the same life, and then carries out what it was ordered.
-            Peer::Silent { .. } => {}
+            Peer::Suspect { .. } | Peer::Silent { .. } => {}
             Peer::Expired => effects.push(Effect::Life(id, None)),
         }
         match (before, peer) {
-            (Some(Peer::Alive { .. }) | None, Peer::Silent { heard: true }) => {
+            (
+                Some(Peer::Alive { .. }) | None,
+                Peer::Suspect { heard: true } | Peer::Silent { heard: true },
+            ) => {
                 effects.push(Effect::Say(format!("does not hear {name} any more")));
             }
-            (Some(Peer::Silent { .. }), Peer::Expired) => effects.push(Effect::Say(format!(
-                "the lease of {name} has run out: it has stopped what it ran"
-            ))),
-            (Some(Peer::Silent { .. } | Peer::Expired), Peer::Alive { .. }) => {
+            (Some(Peer::Suspect { .. } | Peer::Silent { .. }), Peer::Expired) => {
+                effects.push(Effect::Say(format!("the lease of {name} has run out")));
+            }
+            (
+                Some(Peer::Suspect { .. } | Peer::Silent { .. } | Peer::Expired),
+                Peer::Alive { .. },
+            ) => {
                 effects.push(Effect::Say(format!("hears {name} again")));
             }
             _ => {}
@@ -120,6 +128,7 @@ impl Machine {
                     self.fail_on(id, false, effects);
                 }
             }
+            Peer::Suspect { .. } => {}
             Peer::Silent { .. } | Peer::Expired => {
                 let proven = peer == Peer::Expired && proof == Proof::Lease
                     || state.is_some_and(|s| s.get("expected") == Some("down"));
@@ -128,6 +137,30 @@ impl Machine {
                     self.fail_on(id, !proven, effects);
                 }
             }
+        }
+    }
+
+    /// Undoes what was decided because a node was silent.
+    fn on_responding(&mut self, id: NodeId, before: Option<Peer>, effects: &mut Vec<Effect>) {
+        let name = self.name_of(id);
+        let evicted = self.evicted.len();
+        self.evicted.retain(|(node, _)| *node != id);
+        if self.evicted.len() < evicted {
+            self.abort(
+                Abort::restart("Node responds again"),
+                name.as_str(),
+                effects,
+            );
+        }
+        if matches!(before, Some(Peer::Silent { .. } | Peer::Expired)) {
+            self.fencing_failures.remove(&name);
+            effects.push(Effect::Withdraw(name.clone()));
+        }
+        if self.awaits_reboot(id) {
+            effects.push(Effect::Say(format!(
+                "{name} does not rejoin: it was cut off from its storage and has not rebooted since. Reboot it, \
+                 or stop its resources and its daemon and run `crm node clearstate {name}`"
+            )));
         }
     }
 
@@ -270,6 +303,9 @@ impl Machine {
             return;
         }
         self.condemn_the_dead(effects);
+        if self.awaits_all_peers() {
+            return;
+        }
         let late = self.grace_ends().is_none_or(|end| now >= end);
         let by_options = self.proof();
         for (id, name) in self.members.clone() {
@@ -277,7 +313,7 @@ impl Machine {
                 continue;
             };
             if let Peer::Alive { incarnation } = peer
-                && self.ended.get(&id) == Some(&incarnation)
+                && (self.ended.get(&id) == Some(&incarnation) || self.awaits_reboot(id))
             {
                 continue;
             }
@@ -296,7 +332,7 @@ impl Machine {
             let already = join::is_so(wanted, state, None);
             let proven = match (proof, peer) {
                 (Proof::Lease, Peer::Expired) if pledge.is_some_and(|p| p.watchdog_ms > 0) => {
-                    Some("watchdog")
+                    Some(join::WATCHDOG)
                 }
                 (Proof::Lease, Peer::Expired) => Some("lease"),
                 _ => None,
@@ -313,7 +349,16 @@ impl Machine {
                 _ => effects.push(Effect::Say(format!("{name} is lost"))),
             }
             let known = (pledge, proven);
-            if let Some(commands) = join::write(&self.cib, id, &name, wanted, known, self.now_s) {
+            let keeps = self.keeps_attributes(id);
+            if let Some(mut commands) =
+                join::write(&self.cib, id, &name, wanted, known, keeps, self.now_s)
+            {
+                if matches!(wanted, Wanted::Here(_)) && !already {
+                    commands.extend(self.join_commands(id));
+                }
+                if proven == Some(join::WATCHDOG) {
+                    commands.extend(ownership::fulfilled_by_watchdog(&self.cib, &id.to_string()));
+                }
                 self.write(
                     Purpose::Membership(id),
                     Command::transaction(commands),
@@ -368,7 +413,7 @@ impl Machine {
     }
 
     /// What a node does without a lease: as it was heard, else as an earlier leader heard it.
-    fn pledge_of(&self, id: NodeId) -> Option<Pledge> {
+    pub(super) fn pledge_of(&self, id: NodeId) -> Option<Pledge> {
         let heard = self.pledges.get(&id).copied();
         heard.or_else(|| join::state_of(&self.cib, id).and_then(join::pledged))
     }
@@ -418,10 +463,10 @@ impl Machine {
 
     fn proof(&self) -> Proof {
         let option = |names: &[&str]| self.option(names);
-        let enabled = option(&["fencing-enabled", "stonith-enabled"])
-            .is_none_or(|v| !matches!(v.as_str(), "false" | "no" | "off" | "0" | "n"));
-        let policy = option(&["no-quorum-policy"]).unwrap_or_else(|| "stop".into());
-        join::proof(enabled, &policy)
+        let enabled = option(&["fencing-enabled", "stonith-enabled"]);
+        let enabled = enabled.as_deref().and_then(crate::terms::text::boolean);
+        let policy = option(&["no-quorum-policy"]).unwrap_or_default();
+        join::proof(enabled.unwrap_or(true), &policy.to_ascii_lowercase())
     }
 
     /// A cluster option as written in the first set that has it; rules do not count here.
@@ -459,6 +504,9 @@ impl Machine {
         self.members.keys().all(|id| match self.peers.get(id) {
             None => false,
             Some(Peer::Silent { heard: false }) => grace_over || !self.someone_is_late(),
+            // The policy would fence a node that it finds unclean or unknown.
+            Some(Peer::Suspect { heard: false }) => join::state_of(&self.cib, *id)
+                .is_some_and(|state| state.get("expected") == Some("down")),
             Some(_) => true,
         })
     }

@@ -1,7 +1,14 @@
 //! An action begins: who is asked, and how long one waits for it. // rules/cluster §9.3
 
+use super::startup::FENCED_BOOT;
 use super::*;
+use crate::coordinator::ownership;
 use crate::seeded::{Bug, seeded};
+
+/// How long a coordinator that is to be fenced waits for another node to take over.
+const HANDOVER_MS: u64 = 3_000;
+/// Once `stonith-max-attempts` is used up: the first pause between attempts, which doubles, and the longest.
+const FENCING_PAUSES_MS: (u64, u64) = (5_000, 60_000);
 
 /// The node whose executor gets an action: its own, or the one that reaches it.
 pub(super) fn place(action: &Action) -> Option<&NodeName> {
@@ -54,7 +61,7 @@ fn maintenance(one: &crate::graph::NodeMaintenance) -> Command {
 }
 
 impl Machine {
-    pub(super) fn begin(&mut self, action: Action, effects: &mut Vec<Effect>) {
+    pub(super) fn begin(&mut self, now: Mono, action: Action, effects: &mut Vec<Effect>) {
         let State::Walking(t) = &mut self.state else {
             return;
         };
@@ -83,8 +90,58 @@ impl Machine {
                 self.cluster_action(key, &action, effects);
             }
             ActionKind::Resource => self.order(key, action, effects),
+            ActionKind::Cluster if self.hands_over_for(&action) => {
+                self.hand_over(now, &action, effects)
+            }
             ActionKind::Cluster => self.cluster_action(key, &action, effects),
         }
+    }
+
+    /// A coordinator that fences its own node cannot record the result, and its successor would fence it again.
+    fn hands_over_for(&self, action: &Action) -> bool {
+        let me = self.settings.me;
+        let is_other =
+            |(id, peer): (&NodeId, &Peer)| *id != me && matches!(peer, Peer::Alive { .. });
+        action.task == Task::Fence
+            && action.fencing_op() != Some(FenceAction::On)
+            && action.node.as_ref().and_then(|node| self.id_of(&node.name)) == Some(me)
+            && matches!(self.authority, Authority::Leader(_))
+            && !self.offered_handover
+            && self.peers.iter().any(is_other)
+    }
+
+    fn hand_over(&mut self, now: Mono, action: &Action, effects: &mut Vec<Effect>) {
+        self.offered_handover = true;
+        effects.push(Effect::Say(
+            "this node is to be fenced: handing over leadership first".into(),
+        ));
+        effects.push(Effect::HandOver);
+        if let State::Walking(t) = &mut self.state {
+            t.walk.fail(action.id);
+        }
+        self.abort(Abort::stop("Leadership handover"), "", effects);
+        self.recheck_at = Some(now.plus(HANDOVER_MS));
+    }
+
+    /// What successful fencing of a member changes besides its `node_state`.
+    fn after_fencing(&self, id: NodeId, by: &str) -> Vec<Command> {
+        let node_id = id.to_string();
+        if by == join::WATCHDOG {
+            return ownership::fulfilled_by_watchdog(&self.cib, &node_id);
+        }
+        let mut commands = vec![ownership::release_all(&node_id)];
+        let state = join::state_of(&self.cib, id);
+        let boot = match by == join::OPERATOR {
+            true => state.filter(|state| state.has(FENCED_BOOT)).map(|_| ""),
+            false => state
+                .filter(|state| join::is_unfenced(state))
+                .and_then(|state| state.get(BOOT)),
+        };
+        if let Some(boot) = boot {
+            let state = crate::xml::Element::new("node_state").with("id", node_id);
+            commands.push(Command::modify("status", state.with(FENCED_BOOT, boot)));
+        }
+        commands
     }
 
     fn order(&mut self, key: TransitionKey, action: Action, effects: &mut Vec<Effect>) {
@@ -265,7 +322,20 @@ impl Machine {
             .and_then(|id| join::state_of(&self.cib, id))
             .is_some_and(join::is_known_dead);
         let nobody = id.is_none() && !remote;
-        if !matches!(self.authority, Authority::Leader(_)) || known || nobody {
+        if !matches!(self.authority, Authority::Leader(_)) || nobody {
+            return;
+        }
+        if let Some(id) = id.filter(|_| known) {
+            // An earlier proof may have left kept resources blocked, or the node locked out.
+            let is_locked_out = join::state_of(&self.cib, id)
+                .is_some_and(|state| state.get(FENCED_BOOT).is_some_and(|boot| !boot.is_empty()));
+            let owns = ownership::owners_on(&self.cib, &id.to_string())
+                .next()
+                .is_some();
+            let commands = self.after_fencing(id, by);
+            if (owns || is_locked_out) && !commands.is_empty() {
+                self.write(Purpose::Other, transaction(commands), effects);
+            }
             return;
         }
         effects.push(Effect::Say(format!("{target} is fenced by {by}")));
@@ -275,7 +345,9 @@ impl Machine {
                 if let Some(life) = life {
                     self.condemn(id, life, effects);
                 }
-                join::fenced(&id.to_string(), target, life, by)
+                let mut commands = join::fenced(&id.to_string(), target, life, by);
+                commands.extend(self.after_fencing(id, by));
+                commands
             }
             None => join::remote_fenced(target, by, self.now_s),
         };
@@ -289,6 +361,7 @@ impl Machine {
 
     pub(super) fn on_fenced(
         &mut self,
+        now: Mono,
         key: &TransitionKey,
         result: Result<String, Lost>,
         effects: &mut Vec<Effect>,
@@ -334,7 +407,11 @@ impl Machine {
                     self.condemn(id, life, effects);
                 }
                 let commands = match self.id_of(&node.name) {
-                    Some(_) => join::fenced(&node.uuid, &node.name, shot.life, &by),
+                    Some(id) => {
+                        let mut commands = join::fenced(&node.uuid, &node.name, shot.life, &by);
+                        commands.extend(self.after_fencing(id, &by));
+                        commands
+                    }
                     None => join::remote_fenced(&node.name, &by, self.now_s),
                 };
                 self.write_for(&action, commands, effects);
@@ -342,14 +419,18 @@ impl Machine {
             Err(lost) => {
                 let attempts = self.fencing_failures.entry(node.name.clone()).or_insert(0);
                 *attempts += 1;
+                let attempts = *attempts;
                 let limit = self
                     .option(&["fencing-max-attempts", "stonith-max-attempts"])
                     .and_then(|v| v.parse().ok())
                     .unwrap_or(10);
-                let enough = self
-                    .fencing_failures
-                    .get(&node.name)
-                    .is_some_and(|n| *n >= limit);
+                let enough = attempts >= limit;
+                if enough && matches!(lost, Lost::Failed(_)) {
+                    // A device that is busy or unreachable may work again without any event here.
+                    let (first, longest) = FENCING_PAUSES_MS;
+                    let at = now.plus((first << (attempts - limit).min(8)).min(longest));
+                    self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
+                }
                 let (why, stop) = match &lost {
                     Lost::NoDevice(why) => (why.clone(), true),
                     Lost::Failed(why) => (why.clone(), enough),

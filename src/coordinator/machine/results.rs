@@ -15,6 +15,9 @@ impl Machine {
         if !matches!(nodes, (Some(old), Some(new)) if old.ptr_eq(new)) {
             self.ensure_nodes_of_the_living(effects);
         }
+        if self.is_blocked && !crate::coordinator::ownership::is_unchanged(before, &self.cib) {
+            self.abort(Abort::restart("Ownership change"), "", effects);
+        }
         for seen in outcome::compare(before, &self.cib.clone()) {
             self.on_seen(seen, effects);
         }

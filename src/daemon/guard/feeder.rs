@@ -1,14 +1,18 @@
 //! The daemon's end of its guard.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Dog, Lease, StopCall, Word, socket_of};
+use crate::clock::Mono;
 use crate::executor::Invocation;
-use crate::terms::RscId;
+use crate::node::stop_plan::StopPlan;
+use crate::terms::{RscId, Verb};
 
 /// A guard that does not take a word for so long is no guard; the daemon does not wait for it any longer.
 const PATIENCE: Duration = Duration::from_millis(100);
@@ -23,6 +27,8 @@ pub struct Feeder {
     lease: Option<Lease>,
     /// What this daemon knows: how a resource is stopped, or that it does not run.
     resources: BTreeMap<RscId, Option<StopCall>>,
+    promoted: BTreeSet<RscId>,
+    plan: Arc<StopPlan>,
     /// The daemon has taken its leave, and misses no guard any more.
     left: bool,
 }
@@ -41,6 +47,8 @@ impl Feeder {
             stream: None,
             lease: None,
             resources: BTreeMap::new(),
+            promoted: BTreeSet::new(),
+            plan: Arc::default(),
             left: false,
         }
     }
@@ -62,6 +70,16 @@ impl Feeder {
         self.stream = Some(stream);
         let all: Vec<Word> = std::iter::once(Word::Hello(self.pid))
             .chain(self.lease.map(Word::Lease))
+            .chain(
+                self.plan
+                    .iter()
+                    .map(|(rsc, step)| Word::Step(rsc.clone(), Some(step.clone()))),
+            )
+            .chain(
+                self.promoted
+                    .iter()
+                    .map(|rsc| Word::Promoted(rsc.clone(), true)),
+            )
             .chain(self.resources.iter().map(|(rsc, stop)| word(rsc, stop)))
             .collect();
         all.iter().all(|word| self.say(word).is_ok())
@@ -91,10 +109,51 @@ impl Feeder {
 
     /// How a resource that may run from now on is stopped, or that it is gone. True when the guard has it.
     pub fn resource(&mut self, rsc: &RscId, stop: Option<&Invocation>) -> bool {
+        let is_promoted = stop.is_some_and(|call| call.task == Verb::Demote);
+        let was_promoted = self.promoted.remove(rsc);
+        self.promoted.extend(is_promoted.then(|| rsc.clone()));
+        let role = (is_promoted || was_promoted).then(|| Word::Promoted(rsc.clone(), is_promoted));
         let stop = stop.map(StopCall::from);
         let word = word(rsc, &stop);
         self.resources.insert(rsc.clone(), stop);
-        self.connect() && self.say(&word).is_ok()
+        self.connect()
+            && role
+                .iter()
+                .chain([&word])
+                .all(|word| self.say(word).is_ok())
+    }
+
+    /// Sends the steps that differ from the previous plan. A new connection gets all of them.
+    pub(in crate::daemon) fn plan(&mut self, plan: Arc<StopPlan>) {
+        let before = std::mem::replace(&mut self.plan, Arc::clone(&plan));
+        if self.stream.is_none() || Arc::ptr_eq(&before, &plan) {
+            return;
+        }
+        let changed = plan
+            .iter()
+            .filter(|(rsc, step)| before.get(*rsc) != Some(*step));
+        let changed = changed.map(|(rsc, step)| Word::Step(rsc.clone(), Some(step.clone())));
+        let removed = before.keys().filter(|rsc| !plan.contains_key(*rsc));
+        let mut words = changed.chain(removed.map(|rsc| Word::Step(rsc.clone(), None)));
+        let _ = words.try_for_each(|word| self.say(&word));
+    }
+
+    /// Whether the guard runs another binary than this daemon, as it does after an upgrade.
+    pub(in crate::daemon) fn is_outdated(&self) -> bool {
+        let binary = |pid: &str| {
+            let file = std::fs::metadata(format!("/proc/{pid}/exe")).ok()?;
+            Some((file.dev(), file.ino()))
+        };
+        let guard = self.guard_pid().and_then(|pid| binary(&pid.to_string()));
+        guard
+            .zip(binary("self"))
+            .is_some_and(|(guard, own)| guard != own)
+    }
+
+    /// Ends the guard so that a new one can take its place.
+    pub(in crate::daemon) fn dismiss(&mut self) {
+        let _ = self.say(&Word::Bye);
+        self.stream = None;
     }
 
     /// The watchdog of this node as its guard sees it; none when it has none, or no guard that knows of watchdogs. Asked on a
@@ -144,6 +203,39 @@ impl Feeder {
             self.stream = None;
         }
         said
+    }
+}
+
+/// The presence thread's own connection to the guard. It never blocks.
+#[derive(Debug)]
+pub(in crate::daemon) struct Renewals {
+    socket: PathBuf,
+    connection: Option<socket2::Socket>,
+}
+
+impl Renewals {
+    pub(in crate::daemon) fn new(dir: &Path) -> Self {
+        Self {
+            socket: socket_of(dir),
+            connection: None,
+        }
+    }
+
+    /// Passes a renewal on. One that is lost here arrives with the next tick of the daemon's loop.
+    pub(in crate::daemon) fn send(&mut self, until: Mono, heard: Mono) {
+        let Ok(mut line) = serde_json::to_vec(&Word::Renewed(until.0, heard.0)) else {
+            return;
+        };
+        line.push(b'\n');
+        let connection = self.connection.take().or_else(|| self.connect().ok());
+        self.connection = connection.filter(|it| it.send(&line).is_ok_and(|n| n == line.len()));
+    }
+
+    fn connect(&self) -> std::io::Result<socket2::Socket> {
+        let kind = socket2::Type::STREAM.nonblocking();
+        let socket = socket2::Socket::new(socket2::Domain::UNIX, kind, None)?;
+        socket.connect(&socket2::SockAddr::unix(&self.socket)?)?;
+        Ok(socket)
     }
 }
 

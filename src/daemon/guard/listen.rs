@@ -10,7 +10,8 @@ use std::sync::Arc;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FlockOperation, flock};
 
-use super::watch::{Verdict, Watch};
+use super::journal::Journal;
+use super::watch::{Task, Verdict, Watch};
 use super::watchdog::{Dog, Wanted, Watchdog};
 use super::{StopCall, Word, lock_of};
 use crate::clock::Mono;
@@ -32,6 +33,27 @@ pub fn run(
     watchdog: Option<&Wanted>,
     stop: impl Fn(&[StopCall]) -> bool,
 ) -> std::io::Result<()> {
+    serve(socket, watchdog, None, |job| {
+        let calls: Vec<StopCall> = job.tasks.into_iter().map(|task| task.call).collect();
+        stop(&calls)
+    })
+}
+
+/// What the guard has to carry out.
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) tasks: Vec<Task>,
+    /// The daemon has been killed, and its agents are to be killed, too.
+    pub(super) replaces_daemon: bool,
+}
+
+/// [`run`] with the stop plan, and with a journal in this directory.
+pub(super) fn serve(
+    socket: &Path,
+    watchdog: Option<&Wanted>,
+    journal: Option<&Path>,
+    stop: impl Fn(Job) -> bool,
+) -> std::io::Result<()> {
     // Its name is the daemon's, so whoever sends that one a SIGHUP sends it here, too.
     signal_hook::flag::register(signal_hook::consts::SIGHUP, Arc::default())?;
     let lock = std::fs::File::create(lock_of(socket))?;
@@ -40,12 +62,18 @@ pub fn run(
     let listener = UnixListener::bind(socket)?;
     listener.set_nonblocking(true)?;
     let mut watch = Watch::new(Mono::now());
+    let mut journal = journal.and_then(|dir| {
+        let opened = Journal::open(dir, &mut watch, Mono::now());
+        opened
+            .inspect_err(|e| tracing::warn!("the guard keeps no journal in {}: {e}", dir.display()))
+            .ok()
+    });
     if watchdog.is_some() {
         stay_in_memory();
     }
     let mut watchdog = watchdog.map(|wanted| Watchdog::arm(wanted, Mono::now()));
     let mut daemons: Vec<Daemon> = Vec::new();
-    loop {
+    let stopped = loop {
         let now = Mono::now();
         if let Some(watchdog) = &mut watchdog {
             watchdog.look(now);
@@ -58,30 +86,39 @@ pub fn run(
                 let until = hungry.map_or(until, |hungry| until.min(hungry));
                 wait(&listener, &daemons, bell, until.since(now).max(1));
             }
-            Verdict::Leave if !watchdog.as_ref().is_some_and(Watchdog::is_endless) => break,
+            Verdict::Leave if !watchdog.as_ref().is_some_and(Watchdog::is_endless) => break true,
             Verdict::Leave => {
                 let hungry = watchdog.as_ref().and_then(Watchdog::hungry_at);
                 let until = hungry.unwrap_or(now.plus(1_000));
                 wait(&listener, &daemons, bell, until.since(now).max(1));
             }
-            Verdict::Act => {
-                // A word that has arrived meanwhile may be the one that was waited for.
-                if hear(&mut daemons, &mut watch, watchdog.as_mut()) {
-                    break;
+            verdict @ (Verdict::Act | Verdict::RemoveAddresses) => {
+                // A message that has arrived meanwhile may be the one that was waited for.
+                if hear(
+                    &mut daemons,
+                    &mut watch,
+                    watchdog.as_mut(),
+                    journal.as_mut(),
+                ) {
+                    break true;
                 }
-                if watch.look(Mono::now()) != Verdict::Act {
+                if watch.look(Mono::now()) != verdict {
                     continue;
                 }
-                let stops = watch.stops();
-                tracing::error!(
-                    "the daemon did not stop {} resources in time: killing it and stopping them",
-                    stops.len()
-                );
-                // A new daemon must not find this guard any more, but wait for the next one.
-                let _ = std::fs::remove_file(socket);
+                if verdict == Verdict::RemoveAddresses {
+                    stop(Job {
+                        tasks: watch.take_addresses(),
+                        replaces_daemon: false,
+                    });
+                    continue;
+                }
+                // A new daemon must wait for the next guard. Unlinking the socket could block on a frozen file system.
+                drop((listener, daemons));
                 kill(watch.pid);
-                let stopped = stop(&stops);
-                return finish(watchdog, stopped);
+                break stop(Job {
+                    tasks: watch.tasks(Mono::now()),
+                    replaces_daemon: true,
+                });
             }
         }
         let now = Mono::now();
@@ -98,17 +135,25 @@ pub fn run(
                 });
             }
         }
-        if hear(&mut daemons, &mut watch, watchdog.as_mut()) {
+        if hear(
+            &mut daemons,
+            &mut watch,
+            watchdog.as_mut(),
+            journal.as_mut(),
+        ) {
             match &mut watchdog {
                 Some(watchdog) if watchdog.is_endless() => watchdog.dismiss(),
-                _ => break,
+                _ => break true,
             }
             // The next daemon finds this guard.
             watch = Watch::new(Mono::now());
+            journal.iter_mut().for_each(Journal::remove);
         }
-    }
+    };
+    journal.iter_mut().for_each(Journal::remove);
+    finish(watchdog, stopped)?;
     let _ = std::fs::remove_file(socket);
-    finish(watchdog, true)
+    Ok(())
 }
 
 /// Whether the machine goes on: as far as its daemon is concerned, and its shared disks.
@@ -203,7 +248,12 @@ fn wait(listener: &UnixListener, daemons: &[Daemon], bell: Option<BorrowedFd<'_>
 }
 
 /// Takes what the daemons said; true when one has left in good order.
-fn hear(daemons: &mut Vec<Daemon>, watch: &mut Watch, mut watchdog: Option<&mut Watchdog>) -> bool {
+fn hear(
+    daemons: &mut Vec<Daemon>,
+    watch: &mut Watch,
+    mut watchdog: Option<&mut Watchdog>,
+    mut journal: Option<&mut Journal>,
+) -> bool {
     let mut bye = false;
     for daemon in daemons.iter_mut() {
         daemon.read();
@@ -221,7 +271,10 @@ fn hear(daemons: &mut Vec<Daemon>, watch: &mut Watch, mut watchdog: Option<&mut 
                         watchdog.reset(Mono::now());
                     }
                     let answer = answer_to(&word, watchdog.as_deref_mut());
-                    bye |= watch.hear(Mono::now(), word);
+                    bye |= watch.hear(Mono::now(), word.clone());
+                    if let Some(journal) = &mut journal {
+                        journal.record(&word, watch);
+                    }
                     // A daemon that does not read it any more does not wait for it either.
                     if !answer.is_empty() && daemon.stream.write_all(&answer).is_err() {
                         daemon.open = false;

@@ -4,10 +4,9 @@
 //! May touch: its socket, its lock and its marks in the node's directory; processes of this node; its slots on shared disks; the
 //! machine's power.
 //!
-//! It is a process of its own, small and idle. When the lease has run out and the daemon does not say that it is
-//! stopping things itself, or is still at it at the stop deadline, the guard kills the daemon (so that it does not
-//! wake up into a world that went on without it) and runs the stops. It outlives the daemon: a restarted one finds
-//! it by its socket and feeds it again.
+//! It is a process of its own, small and idle. When the lease has run out and the daemon is unresponsive, or misses a
+//! resource's deadline, the guard kills the daemon (so that it does not resume with outdated commands) and carries out
+//! the stop plan. It outlives the daemon: a restarted one finds it by its socket. A restarted guard finds its journal.
 //!
 //! Where the node has a watchdog, the guard feeds it: while the lease lasts, while what runs may go on without one, and
 //! while certainly nothing runs. So a node that cannot stop what it runs, whatever the reason, is reset by its timeout
@@ -23,9 +22,12 @@
 
 mod end;
 mod feeder;
+mod journal;
 mod listen;
+pub(super) mod process;
 mod sight;
 mod slots;
+mod stopping;
 mod watch;
 mod watchdog;
 
@@ -35,10 +37,13 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use crate::executor::Invocation;
+use crate::node::stop_plan::StopStep;
 use crate::terms::{AgentName, RscId};
 
 pub use crate::node::Lease;
 pub use feeder::Feeder;
+pub(super) use feeder::Renewals;
+pub(super) use journal::Journal;
 pub use listen::run;
 pub use sight::SharedDisk;
 pub use slots::Slots;
@@ -58,6 +63,12 @@ pub enum Word {
     MayRun(StopCall),
     /// This certainly does not run here.
     Gone(RscId),
+    /// The lease was renewed: its end, and when a majority heard the node. No sign that the rest of the daemon works.
+    Renewed(u64, u64),
+    /// Whether a resource may be promoted; sent before its [`Word::MayRun`].
+    Promoted(RscId, bool),
+    /// A resource's step of the stop plan, or that it has none any more.
+    Step(RscId, Option<StopStep>),
     /// How is the watchdog? Answered by a line: a [`Dog`], or `null` for a node that has none.
     Health,
     /// The cluster counts on the watchdog to have ended this machine: it ends now.

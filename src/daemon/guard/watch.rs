@@ -1,9 +1,12 @@
 //! What the guard knows, and when it acts. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Lease, StopCall, Word};
 use crate::clock::Mono;
+use crate::coordinator::ownership::OnLoss;
+use crate::node::stop_plan::{StopPlan, StopStep};
+use crate::node::stop_rules::KILL_MS;
 use crate::seeded::{Bug, seeded};
 use crate::terms::RscId;
 
@@ -24,6 +27,26 @@ pub(in crate::daemon) struct Watch {
     /// When a majority heard this node last.
     pub(in crate::daemon) heard: Mono,
     may_run: BTreeMap<RscId, StopCall>,
+    promoted: BTreeSet<RscId>,
+    plan: StopPlan,
+    /// The daemon has held no lease yet, so it does not know when its predecessor's ends.
+    is_daemon_new: bool,
+    /// The renewal after which the addresses under the short lease were removed.
+    removed_after: Mono,
+}
+
+/// One resource that the guard stops or demotes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::daemon) struct Task {
+    pub(in crate::daemon) call: StopCall,
+    /// The timeout of its demotion, if it may be promoted.
+    pub(in crate::daemon) demote_ms: Option<u64>,
+    /// False if it goes on unpromoted.
+    pub(in crate::daemon) stops: bool,
+    /// Tasks that end before it begins.
+    pub(in crate::daemon) after: BTreeSet<RscId>,
+    /// When it is killed; none below cluster level 3.
+    pub(in crate::daemon) kill_at: Option<Mono>,
 }
 
 /// What the guard does now.
@@ -33,6 +56,8 @@ pub(in crate::daemon) enum Verdict {
     Wait(Mono),
     /// The daemon is not doing it: stop everything.
     Act,
+    /// The short lease has lapsed and the daemon has not removed its addresses: remove them, and carry on.
+    RemoveAddresses,
     /// Nothing is left to guard.
     Leave,
 }
@@ -47,8 +72,9 @@ impl Watch {
 
     /// Takes what the daemon says; true when it has left in good order.
     pub(in crate::daemon) fn hear(&mut self, now: Mono, word: Word) -> bool {
-        // Whatever it says, it lives.
-        self.fed_at = now;
+        if !matches!(word, Word::Renewed(..)) {
+            self.fed_at = now;
+        }
         match word {
             Word::Hello(pid) => {
                 self.pid = Some(pid);
@@ -58,7 +84,20 @@ impl Watch {
             }
             Word::Lease(lease) => self.lease(lease),
             Word::MayRun(stop) => drop(self.may_run.insert(stop.rsc.clone(), stop)),
-            Word::Gone(rsc) => drop(self.may_run.remove(&rsc)),
+            Word::Gone(rsc) => {
+                self.may_run.remove(&rsc);
+                self.promoted.remove(&rsc);
+            }
+            Word::Renewed(until, heard) => {
+                let allowance = self.stop_by.since(self.lease_until);
+                self.lease_until = self.lease_until.max(Mono(until));
+                self.stop_by = self.lease_until.plus(allowance);
+                self.heard = self.heard.max(Mono(heard));
+            }
+            Word::Promoted(rsc, true) => drop(self.promoted.insert(rsc)),
+            Word::Promoted(rsc, false) => drop(self.promoted.remove(&rsc)),
+            Word::Step(rsc, Some(step)) => drop(self.plan.insert(rsc, step)),
+            Word::Step(rsc, None) => drop(self.plan.remove(&rsc)),
             Word::Health | Word::Reset => {}
             Word::Bye => return true,
         }
@@ -67,6 +106,7 @@ impl Watch {
 
     fn lease(&mut self, lease: Lease) {
         self.keep = lease.keep;
+        self.is_daemon_new = lease.until == 0;
         self.heard = self.heard.max(Mono(lease.heard));
         // A restarted daemon has no lease yet; what the one before it held still counts.
         let longer = u64::from(seeded(Bug::GuardTrustsLonger)) * 5_000;
@@ -75,8 +115,15 @@ impl Watch {
     }
 
     pub(in crate::daemon) fn look(&self, now: Mono) -> Verdict {
+        let removal = self
+            .addresses_due()
+            .filter(|_| self.removed_after < self.heard);
+        if removal.is_some_and(|at| at <= now) {
+            return Verdict::RemoveAddresses;
+        }
+        let wait = |until: Mono| Verdict::Wait(removal.map_or(until, |at| at.min(until)));
         if now < self.lease_until {
-            return Verdict::Wait(self.lease_until);
+            return wait(self.lease_until);
         }
         if self.may_run.is_empty() {
             // Nothing runs here: only a daemon that is gone for good ends the watch.
@@ -86,26 +133,148 @@ impl Watch {
                 Verdict::Leave
             };
         }
-        if self.keep {
+        if self.keep || self.bound().next().is_none() {
             return Verdict::Wait(now.plus(1_000));
         }
-        let silent_at = self.fed_at.plus(SILENCE_MS);
-        // A life of the daemon that never held a lease has no deadline of its own yet.
-        let until = if self.lease_until == Mono(0) {
-            silent_at
-        } else {
-            silent_at.min(self.stop_by)
-        };
+        let mut until = self.fed_at.plus(SILENCE_MS);
+        // Without any lease so far there is no deadline.
+        if self.lease_until != Mono(0) && !seeded(Bug::DeadlineIgnored) {
+            let deadline = |(_, step): (_, Option<&StopStep>)| match step {
+                Some(_) if self.is_daemon_new => self.lease_until,
+                Some(step) => self.kill_at(step),
+                None => self.stop_by,
+            };
+            until = self.bound().map(deadline).fold(until, Mono::min);
+        }
         if now >= until && !seeded(Bug::GuardBlind) {
             Verdict::Act
         } else {
-            Verdict::Wait(until)
+            wait(until)
         }
     }
 
-    /// Whether the watchdog is fed: while the lease lasts, or what runs goes on without one, or nothing runs.
+    /// Whether the watchdog is fed: while the lease lasts, or nothing runs that must end with it.
     pub(in crate::daemon) fn may_feed(&self, now: Mono) -> bool {
-        now < self.lease_until || self.keep || self.may_run.is_empty()
+        now < self.lease_until || self.keep || self.bound().next().is_none()
+    }
+
+    fn step(&self, rsc: &RscId) -> Option<&StopStep> {
+        self.plan.get(&RscId::from(rsc.base()))
+    }
+
+    /// The resources that must still be stopped or demoted when the lease ends.
+    fn bound(&self) -> impl Iterator<Item = (&StopCall, Option<&StopStep>)> {
+        let all = self
+            .may_run
+            .values()
+            .map(|call| (call, self.step(&call.rsc)));
+        all.filter(|(call, step)| match step.map(|it| it.undertaking.on_loss) {
+            None | Some(OnLoss::Stop) => true,
+            Some(OnLoss::Demote) => self.promoted.contains(&call.rsc),
+            Some(OnLoss::Keep | OnLoss::Ignore) => false,
+        })
+    }
+
+    fn kill_at(&self, step: &StopStep) -> Mono {
+        self.lease_until
+            .plus(step.undertaking.budget_ms.saturating_sub(KILL_MS))
+    }
+
+    /// When an address under the short lease is removed by force.
+    fn removal_at(&self, step: &StopStep) -> Option<Mono> {
+        let undertaking = step.undertaking;
+        let after_ms = undertaking.short_lease_ms? + undertaking.budget_ms.saturating_sub(KILL_MS);
+        (!self.keep && self.heard != Mono(0)).then(|| self.heard.plus(after_ms))
+    }
+
+    /// The earliest such moment.
+    pub(in crate::daemon) fn addresses_due(&self) -> Option<Mono> {
+        // Most plans have no such address, and this runs for every message.
+        self.plan
+            .values()
+            .find(|step| step.undertaking.short_lease_ms.is_some())?;
+        self.bound()
+            .filter_map(|(_, step)| self.removal_at(step?))
+            .min()
+    }
+
+    /// The tasks for [`Verdict::RemoveAddresses`]. The addresses stay guarded: a start may be under way.
+    pub(in crate::daemon) fn take_addresses(&mut self) -> Vec<Task> {
+        self.removed_after = self.heard;
+        let short = self
+            .bound()
+            .filter_map(|(call, step)| Some((call, self.removal_at(step?)?)));
+        let task = |(call, at): (&StopCall, Mono)| Task {
+            call: call.clone(),
+            demote_ms: None,
+            stops: true,
+            after: BTreeSet::new(),
+            kill_at: Some(at),
+        };
+        short.map(task).collect()
+    }
+
+    /// The tasks for [`Verdict::Act`].
+    pub(in crate::daemon) fn tasks(&self, now: Mono) -> Vec<Task> {
+        let task = |(call, step): (&StopCall, Option<&StopStep>)| Task {
+            call: StopCall {
+                timeout_ms: step.map_or(call.timeout_ms, |it| it.stop_ms),
+                ..call.clone()
+            },
+            demote_ms: step
+                .filter(|_| self.promoted.contains(&call.rsc))
+                .map(|it| it.demote_ms),
+            stops: step.is_none_or(|it| it.undertaking.on_loss == OnLoss::Stop),
+            after: step.map(|it| self.predecessors(it)).unwrap_or_default(),
+            kill_at: step.map(|step| match self.lease_until {
+                Mono(0) => now.plus(step.undertaking.budget_ms),
+                _ => self.kill_at(step),
+            }),
+        };
+        self.bound().map(task).collect()
+    }
+
+    /// The local resources that stop before a step, also by way of resources that run elsewhere.
+    fn predecessors(&self, step: &StopStep) -> BTreeSet<RscId> {
+        let mut seen: BTreeSet<&str> = BTreeSet::new();
+        let mut open: Vec<&RscId> = step.after.iter().collect();
+        while let Some(id) = open.pop() {
+            if seen.insert(id.as_str()) {
+                open.extend(self.plan.get(id).into_iter().flat_map(|it| &it.after));
+            }
+        }
+        if seen.is_empty() {
+            return BTreeSet::new();
+        }
+        let local = self.bound().map(|(call, _)| &call.rsc);
+        local
+            .filter(|id| seen.contains(id.base()))
+            .cloned()
+            .collect()
+    }
+
+    /// The lease as the guard knows it.
+    pub(in crate::daemon) fn current_lease(&self) -> Lease {
+        Lease {
+            until: self.lease_until.0,
+            stop_by: self.stop_by.0,
+            keep: self.keep,
+            heard: self.heard.0,
+        }
+    }
+
+    /// The messages that restore what is guarded and how.
+    pub(in crate::daemon) fn as_words(&self) -> Vec<Word> {
+        let steps = self
+            .plan
+            .iter()
+            .map(|(rsc, step)| Word::Step(rsc.clone(), Some(step.clone())));
+        let promoted = self
+            .promoted
+            .iter()
+            .map(|rsc| Word::Promoted(rsc.clone(), true));
+        let running = self.stops().into_iter().map(Word::MayRun);
+        steps.chain(promoted).chain(running).collect()
     }
 
     /// What may run here.
@@ -115,131 +284,4 @@ impl Watch {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::terms::AgentName;
-
-    fn lease(until: u64) -> Word {
-        Word::Lease(Lease {
-            until,
-            stop_by: if until == 0 { 0 } else { until + 500 },
-            keep: false,
-            heard: 0,
-        })
-    }
-
-    fn may_run(rsc: &str) -> Word {
-        Word::MayRun(StopCall {
-            rsc: rsc.into(),
-            agent: AgentName::new("ocf", Some("systole"), "IPaddr2"),
-            params: Vec::new(),
-            timeout_ms: 20_000,
-        })
-    }
-
-    fn names(watch: &Watch) -> Vec<String> {
-        let stops = watch.stops();
-        stops.iter().map(|stop| stop.rsc.to_string()).collect()
-    }
-
-    #[test]
-    fn acts_when_a_frozen_daemon_lets_its_lease_run_out() {
-        let mut watch = Watch::default();
-        watch.hear(Mono(1_000), lease(2_000));
-        watch.hear(Mono(1_001), may_run("vip"));
-        assert_eq!(watch.look(Mono(1_900)), Verdict::Wait(Mono(2_000)));
-        assert_eq!(watch.look(Mono(2_000)), Verdict::Act);
-        assert_eq!(names(&watch), ["vip"]);
-    }
-
-    /// rules/safety S12: from the end of the lease on, only a node on which nothing runs is kept from being reset.
-    #[test]
-    fn the_watchdog_starves_from_the_end_of_the_lease_until_everything_is_stopped() {
-        let mut watch = Watch::default();
-        assert!(watch.may_feed(Mono(500)), "nothing runs yet");
-        watch.hear(Mono(1_000), lease(2_000));
-        watch.hear(Mono(1_001), may_run("vip"));
-        assert!(watch.may_feed(Mono(1_999)));
-        assert!(!watch.may_feed(Mono(2_000)));
-        watch.hear(Mono(2_050), lease(2_000));
-        assert!(
-            !watch.may_feed(Mono(2_050)),
-            "that it is at it is not enough"
-        );
-        watch.hear(Mono(2_300), Word::Gone("vip".into()));
-        assert!(watch.may_feed(Mono(2_300)));
-        watch.hear(Mono(2_400), may_run("vip"));
-        assert!(!watch.may_feed(Mono(2_400)));
-        let keep = Lease {
-            until: 2_000,
-            stop_by: 2_500,
-            keep: true,
-            heard: 0,
-        };
-        watch.hear(Mono(2_500), Word::Lease(keep));
-        assert!(watch.may_feed(Mono(2_500)));
-    }
-
-    #[test]
-    fn leaves_a_daemon_that_is_at_it_until_the_stop_deadline() {
-        let mut watch = Watch::default();
-        watch.hear(Mono(1_000), lease(2_000));
-        watch.hear(Mono(1_000), may_run("vip"));
-        watch.hear(Mono(2_050), lease(2_000));
-        assert_eq!(watch.look(Mono(2_100)), Verdict::Wait(Mono(2_300)));
-        watch.hear(Mono(2_480), lease(2_000));
-        assert_eq!(watch.look(Mono(2_500)), Verdict::Act);
-    }
-
-    #[test]
-    fn a_daemon_that_stopped_everything_is_left_alone() {
-        let mut watch = Watch::default();
-        watch.hear(Mono(1_000), lease(2_000));
-        watch.hear(Mono(1_000), may_run("vip"));
-        watch.hear(Mono(2_100), Word::Gone("vip".into()));
-        assert!(matches!(watch.look(Mono(2_600)), Verdict::Wait(_)));
-        assert!(matches!(watch.look(Mono(62_500)), Verdict::Leave));
-    }
-
-    #[test]
-    fn what_runs_on_without_a_lease_is_guarded_and_nothing_is_not() {
-        let mut watch = Watch::default();
-        let keep = |until| {
-            Word::Lease(Lease {
-                until,
-                stop_by: until + 500,
-                keep: true,
-                heard: 0,
-            })
-        };
-        watch.hear(Mono(1_000), keep(2_000));
-        watch.hear(Mono(1_000), may_run("vip"));
-        assert!(matches!(watch.look(Mono(99_000)), Verdict::Wait(_)));
-        watch.hear(Mono(99_000), Word::Gone("vip".into()));
-        assert!(matches!(watch.look(Mono(100_000)), Verdict::Wait(_)));
-        assert_eq!(watch.look(Mono(159_000)), Verdict::Leave);
-    }
-
-    /// The daemon says the lease first; should that ever be the other way round, nothing is stopped for it at once.
-    #[test]
-    fn a_start_before_the_first_lease_is_given_the_time_of_silence() {
-        let mut watch = Watch::default();
-        watch.hear(Mono(5_000), lease(0));
-        watch.hear(Mono(5_050), may_run("vip"));
-        assert_eq!(watch.look(Mono(5_060)), Verdict::Wait(Mono(5_300)));
-        assert_eq!(watch.look(Mono(5_300)), Verdict::Act);
-    }
-
-    #[test]
-    fn a_restarted_daemon_inherits_the_lease_and_what_runs() {
-        let mut watch = Watch::default();
-        watch.hear(Mono(1_000), lease(2_000));
-        watch.hear(Mono(1_000), may_run("a"));
-        watch.hear(Mono(1_000), may_run("b"));
-        watch.hear(Mono(1_500), lease(0));
-        assert_eq!(watch.look(Mono(1_700)), Verdict::Wait(Mono(2_000)));
-        // It has looked at one of them so far; of the other it does not know.
-        watch.hear(Mono(1_800), Word::Gone("a".into()));
-        assert_eq!(names(&watch), ["b"]);
-    }
-}
+mod tests;

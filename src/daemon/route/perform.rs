@@ -26,6 +26,26 @@ impl Router {
             Effect::Presence(event) => self.presence.tell(event).await,
             Effect::Attributes(event) => self.attributes.send(event).await,
             Effect::Guard(lease) => self.feed_guard(lease),
+            Effect::StopPlan(plan, rules) => {
+                if let Some(file) = self.lease_file.clone() {
+                    let short = plan
+                        .iter()
+                        .filter(|(_, it)| it.undertaking.short_lease_ms.is_some());
+                    let addresses = short.map(|(id, _)| id.clone()).collect();
+                    self.executor.local().set_short_leases(addresses, file);
+                }
+                self.feeder.lock().expect("no panic while held").plan(plan);
+                self.reports.set_rules(rules);
+            }
+            Effect::LossTimeout(_ms) => {} //LOSS
+            Effect::HandOver => {
+                let raft = self.raft.clone();
+                tokio::spawn(async move {
+                    if let Err(e) = raft.step_down(None).await {
+                        tracing::warn!("failed to hand over leadership: {e}");
+                    }
+                });
+            }
             Effect::TermForRemotes(term) => self.links.term_seen(term),
             Effect::TakeOrders(held) => {
                 let taken = &self.shared.held;

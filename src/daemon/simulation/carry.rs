@@ -14,7 +14,7 @@ use crate::policy;
 use crate::presence;
 use crate::raft::TwoNodePhase;
 use crate::seeded::{Bug, seeded};
-use crate::terms::{ExecStatus, OcfExit};
+use crate::terms::{ExecStatus, OcfExit, Verb};
 
 impl World {
     /// One event for the node's brain, and what comes of it.
@@ -53,6 +53,7 @@ impl World {
                 let mono = self.nodes[n].mono(self.now);
                 let _ = self.nodes[n].watch.hear(mono, guard::Word::Lease(lease));
             }
+            Effect::StopPlan(plan, rules) => self.set_stop_plan(n, &plan, rules),
             Effect::TakeOrders(taken) => self.nodes[n].takes_orders = taken,
             Effect::Life(id, Some(life)) => drop(self.nodes[n].lives.insert(id, life)),
             Effect::Life(id, None) => drop(self.nodes[n].lives.remove(&id)),
@@ -75,7 +76,10 @@ impl World {
             Effect::Say(_, text) => self.trace(format_args!("{} says {text}", n + 1)),
             Effect::MayLeave => self.tell(n, 0, Word::Ends(Ends::Left)),
             // Nobody asks for leave, and there are no remote nodes, attribute managers, alerts and tools.
+            // A leader that cannot hand over fences itself; two-node mode keeps its own timeout here.
             Effect::Dismiss(..)
+            | Effect::HandOver
+            | Effect::LossTimeout(_)
             | Effect::TermForRemotes(_)
             | Effect::OrderRemote(..)
             | Effect::Attributes(_)
@@ -180,6 +184,13 @@ impl World {
         self.nodes[n].presence.step(mono, event, &mut effects);
         self.work_ends(begun, |work| &mut work.presence_us);
         self.nodes[n].wakes.presence = self.nodes[n].presence.wake_at(mono);
+        if self.has_takeover() {
+            let view = self.nodes[n].presence.view(mono);
+            if view.held {
+                let renewed = guard::Word::Renewed(view.until.0, view.heard.0);
+                let _ = self.nodes[n].watch.hear(mono, renewed);
+            }
+        }
         for effect in effects {
             match effect {
                 presence::Effect::Ask(to, renewal) => {
@@ -264,6 +275,9 @@ impl World {
                 Effect::MayRun(stop) => {
                     let mono = self.nodes[n].mono(self.now);
                     if !seeded(Bug::GuardNotTold) {
+                        let role =
+                            guard::Word::Promoted(stop.rsc.clone(), stop.task == Verb::Demote);
+                        let _ = self.nodes[n].watch.hear(mono, role);
                         let word = guard::Word::MayRun(guard::StopCall::from(&stop));
                         let _ = self.nodes[n].watch.hear(mono, word);
                     }
@@ -330,7 +344,7 @@ impl World {
                 Effect::Ended(record) => {
                     self.tell(n, 0, Word::Brain(Event::FencingEnded(record)));
                 }
-                Effect::PoweredOff(_) => {}
+                Effect::PoweredOff(name) => self.tell(n, 0, Word::Brain(Event::PoweredOff(name))),
                 Effect::Changed | Effect::Reply(..) | Effect::Kill(_) => {}
                 Effect::Panic(_) => self.power_off(n, "panic"),
             }

@@ -99,7 +99,13 @@ impl World {
         self.check_active(&rsc);
         let slow = self.faults.slow_agents && !matches!(task.as_str(), "stop" | "demote");
         self.checks.agents_slow |= slow;
-        let after = 5 + self.below(if slow { 3_000 } else { 50 });
+        let mut after = 5 + self.below(if slow { 3_000 } else { 50 });
+        if matches!(task.as_str(), "stop" | "demote") {
+            self.check_needless(n, &format!("{task} {rsc}"));
+            let delay = self.stop_delay(&rsc);
+            self.checks.agents_slow |= delay > 0;
+            after += delay;
+        }
         match self.fate(&task) {
             Fate::Works => self.tell(n, after, Word::AgentEnds(run, true)),
             Fate::Fails => self.tell(n, after, Word::AgentEnds(run, false)),
@@ -176,6 +182,7 @@ impl World {
             && task == "start"
             && now < until
             && self.scenario.is_single(rsc)
+            && (rsc != super::scenario::ADDRESS || self.scenario.fencing)
         {
             self.checks.violated(format!(
                 "S3: {rsc} is started on h{} at {now}, but h{} lost power with it and its loss is not proven",
@@ -324,7 +331,13 @@ impl World {
     pub(super) fn check_time(&mut self) {
         for n in 0..self.nodes.len() {
             self.meet(n);
-            let due = self.lease_end(self.nodes[n].last_ok) + TIMING.stop_deadline_ms + SLACK_MS;
+            // The group has two members, and with a fence device nothing is killed before its timeouts.
+            let stop_ms = match (self.has_takeover(), self.scenario.fencing) {
+                (false, _) => TIMING.stop_deadline_ms,
+                (true, false) => 4_200,
+                (true, true) => 40_200,
+            };
+            let due = self.lease_end(self.nodes[n].last_ok) + stop_ms + SLACK_MS;
             // Of two, neither lets go of anything before it is known which one is dead.
             if self.now > due
                 && !self.scenario.freeze
@@ -378,7 +391,9 @@ impl World {
         };
         if let (true, Some(victim)) = (kills, victim) {
             self.check_shot(n, victim);
+            self.check_needless(victim, "fencing");
         }
+        let is_off = call.action == "status" && victim.is_some_and(|it| !self.nodes[it].powered);
         if let Some(victim) = victim
             && kills
             && matches!(device, Device::Works | Device::DoneUnknown)
@@ -387,7 +402,7 @@ impl World {
             self.power_off(victim, "fenced");
         }
         let (result, after) = match device {
-            Device::Works => (Ok(0), 50 + self.below(300)),
+            Device::Works => (Ok(if is_off { 2 } else { 0 }), 50 + self.below(300)),
             Device::Fails => (Ok(1), 50 + self.below(300)),
             Device::DoneUnknown | Device::NotDoneUnknown => (
                 Err(fencer::Failure::TimedOut(

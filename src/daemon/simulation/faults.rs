@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::raft::Entry;
+use super::scenario::Takeover;
 use super::world::{Ends, Happens, Word, World};
 use crate::daemon::guard::Watch;
 use crate::node;
@@ -186,7 +187,13 @@ impl World {
         if self.scenario.more > 0 {
             return;
         }
-        self.burst(FAULTS_FROM_MS, FIRST_BURST_MS);
+        if self.scenario.takeover == Takeover::Interruptions {
+            return self.burst(3 * FAULTS_FROM_MS, 2 * FIRST_BURST_MS);
+        }
+        self.burst(
+            FAULTS_FROM_MS,
+            FIRST_BURST_MS * (1 + u64::from(self.has_takeover())),
+        );
         self.client_again(FAULTS_FROM_MS - 2_000);
     }
 
@@ -210,7 +217,9 @@ impl World {
 
     /// Whether voters may lose power just when they have voted.
     pub(super) fn voters_are_hunted(&self) -> bool {
-        self.faults.theme == Theme::Elections && self.faults.is_busy(self.now)
+        self.faults.theme == Theme::Elections
+            && self.faults.is_busy(self.now)
+            && self.scenario.takeover != Takeover::Interruptions
     }
 
     /// How long a machine takes to come back.
@@ -221,13 +230,42 @@ impl World {
         }
     }
 
+    /// One node or all of them lose the network for 0.1 to 4 s.
+    fn interrupt(&mut self) {
+        let (n, long) = (
+            self.below(self.nodes.len() as u64) as usize,
+            100 + self.below(3_900),
+        );
+        let of_all = self.below(2) == 0;
+        for m in (0..self.nodes.len()).filter(|m| of_all || *m == n) {
+            self.inflict(Fault::CutSymmetric, m, long);
+        }
+        self.faults.changed_at = self.now;
+        *self
+            .counters
+            .faults
+            .entry("network: interruption".into())
+            .or_default() += 1;
+        self.trace(format_args!("interruption of {long} ms"));
+        let next = self.now + long + 1_000 + self.below(2_000);
+        if next < self.faults.to {
+            self.at(next, Happens::Fault);
+        }
+    }
+
     pub(super) fn on_fault(&mut self) {
+        if self.scenario.takeover == Takeover::Interruptions {
+            return self.interrupt();
+        }
         let theme = self.faults.theme;
-        let pause = if theme == Theme::Elections {
-            900
-        } else {
-            2_500
-        };
+        // Leases are longer at cluster level 3, and so are the faults.
+        let stretch = if self.has_takeover() { 3 } else { 1 };
+        let pause = stretch
+            * if theme == Theme::Elections {
+                900
+            } else {
+                2_500
+            };
         let next = self.now + 200 + self.below(pause);
         if next < self.faults.to {
             self.at(next, Happens::Fault);
@@ -240,7 +278,7 @@ impl World {
         };
         let fault = all[self.below(all.len() as u64) as usize];
         let n = self.below(self.nodes.len() as u64) as usize;
-        let long = 200 + self.below(6_000);
+        let long = 200 + self.below(stretch * 6_000);
         self.faults.changed_at = self.now;
         let class = self.inflict(fault, n, long);
         *self.counters.faults.entry(class.into()).or_default() += 1;

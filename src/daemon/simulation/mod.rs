@@ -15,13 +15,14 @@ mod raft;
 mod requests;
 mod rest;
 mod scenario;
+mod takeover;
 mod terms;
 mod two_node;
 mod world;
 mod writes;
 
 pub use command::{Sim, lab};
-pub use scenario::{SCENARIOS, Scenario};
+pub use scenario::{SCENARIOS, Scenario, TAKEOVER_SCENARIOS, Takeover};
 pub use world::{Counters, Work};
 
 use crate::seeded::{self, Bug};

@@ -71,6 +71,10 @@ pub(super) struct Node {
     pub(super) roll: presence::Roll,
     pub(super) watch: Watch,
     pub(super) guard_busy: bool,
+    /// Counts the boots of its machine.
+    pub(super) boot: u64,
+    /// The resources that its state machine knows to be local.
+    pub(super) local: Option<node::stop_rules::LocalResources>,
     /// When this node and each other one last had each other's ear.
     pub(super) met: Vec<u64>,
     /// Since when it is without a majority, if it is.
@@ -150,6 +154,8 @@ impl Node {
             roll: presence::Roll::default(),
             watch: Watch::new(Mono(0)),
             guard_busy: false,
+            boot: 0,
+            local: None,
             met: Vec::new(),
             last_ok: 0,
             presence: presence::Machine::new(id, 0, TIMING),
@@ -309,6 +315,9 @@ impl World {
         });
         let members = members.collect();
         self.brain(n, Event::Members(members));
+        if self.has_takeover() {
+            self.start_takeover(n, power_lost);
+        }
         self.leadership_changed(n);
         self.brain(n, Event::Began);
         self.apply_committed(n);
@@ -465,6 +474,9 @@ impl World {
     }
 
     fn tick(&mut self, n: usize) {
+        if self.has_takeover() {
+            self.tell_local_resources(n);
+        }
         let node = &self.nodes[n];
         let active = !node.executor.active().is_empty();
         let busy = node.executor.busy() || node.coordinator.picture().busy;

@@ -25,6 +25,19 @@ pub struct Scenario {
     pub more: u32,
     /// Who leads grants the leases, until the cluster learns that voters promise them, in the midst of everything.
     pub raised: bool,
+    /// Whether the cluster is at level 3, and what it faces there.
+    pub takeover: Takeover,
+}
+
+/// What a scenario asks of the loss timeout, the ownership record and stop budgets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Takeover {
+    /// They are not in use, as during a rolling upgrade.
+    Off,
+    /// All faults, some longer than a lease, and services that take seconds to stop.
+    Faults,
+    /// Only network interruptions of up to 4 s: nothing may stop, and no node may be fenced.
+    Interruptions,
 }
 
 /// Three nodes without anything special.
@@ -39,6 +52,7 @@ const THREE: Scenario = Scenario {
     freeze: false,
     more: 0,
     raised: false,
+    takeover: Takeover::Off,
 };
 
 /// All scenarios; a seed picks one of them unless one is named.
@@ -127,6 +141,52 @@ pub const SCENARIOS: [Scenario; 13] = [
     },
 ];
 
+/// Scenarios at cluster level 3. They run by name.
+pub const TAKEOVER_SCENARIOS: [Scenario; 6] = [
+    Scenario {
+        name: "takeover",
+        takeover: Takeover::Faults,
+        stateful: true,
+        ..THREE
+    },
+    Scenario {
+        name: "takeover-fencing",
+        takeover: Takeover::Faults,
+        fencing: true,
+        stateful: true,
+        ..THREE
+    },
+    Scenario {
+        name: "takeover-five",
+        takeover: Takeover::Faults,
+        nodes: 5,
+        voters: 5,
+        ..THREE
+    },
+    Scenario {
+        name: "takeover-witness",
+        takeover: Takeover::Faults,
+        witness: true,
+        ..THREE
+    },
+    Scenario {
+        name: "interruptions",
+        takeover: Takeover::Interruptions,
+        stateful: true,
+        ..THREE
+    },
+    Scenario {
+        name: "interruptions-fencing",
+        takeover: Takeover::Interruptions,
+        fencing: true,
+        stateful: true,
+        ..THREE
+    },
+];
+
+/// An address that can move by itself, in scenarios with [`Takeover::Faults`].
+pub(super) const ADDRESS: &str = "address";
+
 /// A large cluster; no seed picks it.
 const HUNDRED: Scenario = Scenario {
     name: "hundred",
@@ -143,7 +203,10 @@ const SINGLE: [&str; 4] = ["alpha", "beta", "web", "vip"];
 impl Scenario {
     /// The scenario of this name.
     pub fn named(name: &str) -> Option<Self> {
-        let mut all = SCENARIOS.into_iter().chain([HUNDRED]);
+        let mut all = SCENARIOS
+            .into_iter()
+            .chain(TAKEOVER_SCENARIOS)
+            .chain([HUNDRED]);
         all.find(|s| s.name == name)
     }
 
@@ -154,13 +217,18 @@ impl Scenario {
 
     /// Whether there may be one instance of a resource.
     pub(super) fn is_single(&self, rsc: &str) -> bool {
-        SINGLE.contains(&rsc) || rsc.starts_with("more")
+        SINGLE.contains(&rsc) || rsc == ADDRESS || rsc.starts_with("more")
     }
 
     /// All resources of which there is one instance.
     pub(super) fn singles(&self) -> impl Iterator<Item = String> + use<> {
         let more = (0..self.more).map(|n| format!("more{n}"));
-        SINGLE.into_iter().map(str::to_owned).chain(more)
+        let address = (self.takeover == Takeover::Faults).then_some(ADDRESS);
+        SINGLE
+            .into_iter()
+            .chain(address)
+            .map(str::to_owned)
+            .chain(more)
     }
 
     /// The document that the cluster begins with.
@@ -177,6 +245,9 @@ impl Scenario {
         let group = primitive("web", "Dummy") + &primitive("vip", "Dummy");
         let _ = write!(resources, r#"<group id="grp">{group}</group>"#);
         resources.extend((0..self.more).map(|n| primitive(&format!("more{n}"), "Dummy")));
+        if self.takeover == Takeover::Faults {
+            resources += &primitive(ADDRESS, "IPaddr2");
+        }
         if self.stateful {
             let _ = write!(
                 resources,

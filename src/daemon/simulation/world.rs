@@ -109,6 +109,8 @@ pub(super) enum Happens {
     Daemon(usize),
     Power(usize),
     GuardEnds(usize, Vec<String>),
+    /// The guard has stopped or killed one resource, during this boot of its machine.
+    GuardStopped(usize, u64, String),
     Fault,
     Client,
     /// A node loses its power for good.
@@ -477,6 +479,10 @@ impl World {
                 }
             }
             Happens::GuardEnds(n, stopped) => self.guard_ends(n, &stopped),
+            Happens::GuardStopped(n, boot, rsc) if self.nodes[n].boot == boot => {
+                self.truth_stopped(n, &rsc)
+            }
+            Happens::GuardStopped(..) => {}
             Happens::Fault => self.on_fault(),
             Happens::Heals(id) => self.heals(id),
             Happens::Client => self.on_client(),
@@ -513,8 +519,10 @@ impl World {
     /// The guard is a process of its own: it goes on while its daemon is paused or dead.
     fn guard(&mut self, n: usize) {
         let mono = self.nodes[n].mono(self.now);
-        if self.nodes[n].watch.look(mono) != Verdict::Act {
-            return;
+        match self.nodes[n].watch.look(mono) {
+            Verdict::Act => self.check_needless(n, "the guard acts"),
+            Verdict::RemoveAddresses => return self.guard_removes_addresses(n),
+            Verdict::Wait(_) | Verdict::Leave => return,
         }
         let stops: Vec<_> = self.nodes[n]
             .watch
@@ -527,7 +535,10 @@ impl World {
         self.kill_daemon(n);
         self.nodes[n].paused_until = 0;
         self.nodes[n].guard_busy = true;
-        let at = self.now + 20 + self.below(60);
+        let at = match self.has_takeover() {
+            true => self.guard_stops(n) + 1,
+            false => self.now + 20 + self.below(60),
+        };
         self.at(at, Happens::GuardEnds(n, stops));
     }
 
@@ -574,6 +585,8 @@ impl World {
         last_ok
             + if is_long {
                 LONGEST_LEASE_MS
+            } else if self.has_takeover() {
+                TIMING.run_lease_ms(crate::node::loss_timeout_ms(&self.first, &TIMING))
             } else {
                 TIMING.lease_ms
             }

@@ -8,6 +8,8 @@ pub(super) struct Resource {
     pub(super) running: Option<Running>,
     pub(super) recurring: BTreeMap<OpKey, Recurring>,
     pub(super) memory: Memory,
+    /// Of an address: the last order that began, as the model for a stop without a command.
+    pub(super) last_order: Option<Box<Order>>,
 }
 
 /// Something that waits for its turn.
@@ -218,6 +220,9 @@ impl Resource {
             op.order.params = self.memory.for_stop(&op.order);
         }
         let order = &op.order;
+        if order.agent.kind.starts_with("IPaddr") {
+            self.last_order = Some(Box::new(order.clone()));
+        }
         self.memory.begins(order);
         self.memory.tell_guard(&order.op.rsc, effects);
         effects.push(if order.agent.is_fencing() {

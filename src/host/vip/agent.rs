@@ -187,7 +187,7 @@ fn warn(text: &str) {
 }
 
 /// Takes the address away. While links come and go, the kernel's answer may lack one, so it is gone when two answers say so.
-async fn remove(kernel: &Kernel, param: &Param) -> Result<(), Refusal> {
+pub(super) async fn remove(kernel: &Kernel, param: &Param) -> Result<(), Refusal> {
     let mut is_gone = false;
     for _ in 0..LOOKS {
         let seen = kernel.seen(None).await?;

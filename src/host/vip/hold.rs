@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::announce::{self, Token};
 use super::param::Param;
 use super::plan;
+use crate::clock::Mono;
 use crate::net::lease::RENEW_MS;
 use crate::net::link::{self, Kernel};
 use crate::ocf::{self, Env};
@@ -25,6 +26,7 @@ pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
     let kernel = Kernel::connect().map_err(io::Error::other)?;
     let mut is_missed = false;
     loop {
+        let mut pause_ms = RENEW_MS;
         {
             // Who stops the address has this lock, too: what was taken away does not come back.
             let _alone = link::lock()?;
@@ -41,12 +43,27 @@ pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
                     if !is_abandoned(env) {
                         // There are more tries before its time is over.
                         drop(kernel.hold(&address).await);
+                    } else if let Some(end) = short_lease_end(env) {
+                        // The kernel alone would take up to four seconds, and another node takes over sooner.
+                        if end <= Mono::now() {
+                            let removed = super::agent::remove(&kernel, param).await;
+                            return removed
+                                .map_err(|_| io::Error::other("failed to remove the address"));
+                        }
+                        pause_ms = pause_ms.min(end.since(Mono::now()));
                     }
                 }
             }
         }
-        tokio::time::sleep(Duration::from_millis(RENEW_MS)).await;
+        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
     }
+}
+
+/// When the address must be gone, as the guard last published it.
+fn short_lease_end(env: &Env) -> Option<Mono> {
+    let text = fs::read_to_string(env.get("OCF_RESKEY_CRM_meta_lease_file")?).ok()?;
+    let end = text.split(' ').next()?.parse().ok();
+    end.filter(|end| *end != 0).map(Mono)
 }
 
 /// Tells a running holder to end.

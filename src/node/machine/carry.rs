@@ -52,6 +52,9 @@ impl Machine {
                 let command = Box::new(fencer::Command::Fence(request));
                 effects.push(Effect::Fencer(fencer::Event::Command(command)));
             }
+            Wanted::Withdraw(name) => effects.push(Effect::Fencer(fencer::Event::Withdraw(name))),
+            Wanted::HandOver if self.alone => {}
+            Wanted::HandOver => effects.push(Effect::HandOver),
             Wanted::Condemn(node, life) => {
                 let condemned = presence::Event::Condemned(node, life);
                 effects.push(Effect::Presence(condemned));
@@ -155,7 +158,7 @@ impl Machine {
         effects.push(Effect::Write(id, term, command));
     }
 
-    fn signed(&self, now: &Now, command: Command) -> Command {
+    pub(super) fn signed(&self, now: &Now, command: Command) -> Command {
         let origin = cib::Origin {
             node: self.settings.name.to_string(),
             client: COORDINATOR.into(),

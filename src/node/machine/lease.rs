@@ -26,6 +26,7 @@ impl Machine {
                 self.knowledge.life = Some(incarnation);
                 self.lost_at = None;
                 self.killed = false;
+                self.ownership_changed();
                 // Before anything is started under it: the guard would take an older lease for this one.
                 self.lease_until = self.lease_until.max(until);
                 self.feed_guard(now, effects);
@@ -37,7 +38,9 @@ impl Machine {
             }
             presence::Effect::LeaseLost(at) => {
                 self.knowledge.held = Some(false);
-                self.lost_at = Some(at);
+                // The guard enforces stop budgets, but only from the lease's regular end.
+                let is_cut_short = at < self.lease_until;
+                self.lost_at = Some(at).filter(|_| self.takeover.is_none() || is_cut_short);
                 effects.push(Effect::TakeOrders(false));
                 effects.push(Effect::Fencer(fencer::Event::LeaseLost));
                 effects.push(say(tracing::Level::WARN, "the run lease has run out"));
@@ -46,7 +49,12 @@ impl Machine {
                 let peer = coordinator::Event::Peer(id, words::peer(state));
                 effects.push(Effect::Coordinator(peer));
                 self.tell_fencer_peers(now, effects);
+                self.query_power(now, effects);
             }
+            presence::Effect::Startup(id, startup) => {
+                effects.push(Effect::Coordinator(words::started(id, startup)));
+            }
+            presence::Effect::ShortLeaseLapsed => self.short_lease_lapsed(now, effects),
             presence::Effect::Pledged(id, pledge) => {
                 let pledged = coordinator::Event::Pledged(id, pledge);
                 effects.push(Effect::Coordinator(pledged));
@@ -96,6 +104,7 @@ impl Machine {
         }
         // The mode may have been switched on, or the two have just met.
         self.pledge(now, effects);
+        self.takeover_tick(now, effects);
         self.feed_guard(now, effects);
     }
 
@@ -137,7 +146,7 @@ impl Machine {
     }
 
     /// Whether what runs here goes on without a lease.
-    fn keeps(&self, now: &Now) -> bool {
+    pub(super) fn keeps(&self, now: &Now) -> bool {
         words::keeps(&self.cib, now.presence.may_keep) || self.goes_on(now)
     }
 
@@ -157,7 +166,9 @@ impl Machine {
         let Some(member) = self.members.iter().find(|m| m.id == peer) else {
             return;
         };
-        let shot = (number, led);
+        // A peer that is off shoots nobody.
+        let is_off = self.takeover.as_ref().is_some_and(|it| it.peer_is_off);
+        let shot = (number, led && !is_off);
         let request = survivor::request(&now.cib, &now.input(), peer, &member.name, shot);
         // Nobody else can help, and what the peer promised to its watchdog is not for two nodes.
         let me = [self.settings.name.clone()].into_iter().collect();

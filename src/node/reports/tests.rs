@@ -149,3 +149,52 @@ fn a_result_of_an_earlier_life_is_refused() {
     states.for_each(|state| state.set("fenced-incarnation", "7"));
     assert!(write(&Cib::new(dead)).answer.is_err(), "it was fenced");
 }
+
+/// The entry of resource `a` on node 1 after these reports: whether it is promoted, pending, and failed to stop.
+fn claim_after(reports: Vec<Report>) -> Option<(bool, bool, bool)> {
+    let mut cib = Cib::empty();
+    for report in reports {
+        let batch = Batch::next(&mut [report].into(), NodeId(1), &"h1".into());
+        let command = batch
+            .and_then(|it| it.command(&cib, None))
+            .expect("a write");
+        let applied = apply(&cib, &command);
+        applied.answer.expect("it is accepted");
+        cib = applied.cib;
+    }
+    let owner = crate::coordinator::ownership::find(&cib, "1", "a")?;
+    Some((owner.is_promoted(), owner.is_pending(), owner.stop_failed()))
+}
+
+#[test]
+fn a_claim_precedes_the_start_and_only_a_stop_or_probe_ends_it() {
+    let pending = |op| Report::Pending(execution(op, 193));
+    let after = |more: Vec<Report>| claim_after([vec![pending("a_start_0")], more].concat());
+    assert_eq!(after(vec![]), Some((false, true, false)));
+    assert_eq!(
+        after(vec![result("a_start_0", 1), forgotten("a")]),
+        Some((false, false, false))
+    );
+    assert_eq!(
+        after(vec![pending("a_promote_0")]),
+        Some((true, true, false))
+    );
+    assert_eq!(
+        after(vec![pending("a_promote_0"), result("a_demote_0", 1)]),
+        Some((true, true, false))
+    );
+    assert_eq!(
+        after(vec![pending("a_promote_0"), result("a_demote_0", 0)]),
+        Some((false, false, false))
+    );
+    assert_eq!(
+        after(vec![result("a_stop_0", 1)]),
+        Some((false, false, true))
+    );
+    assert_eq!(after(vec![result("a_stop_0", 0)]), None);
+    assert_eq!(after(vec![result("a_monitor_0", 7)]), None);
+    assert_eq!(
+        claim_after(vec![result("a_monitor_0", 8)]),
+        Some((true, false, false))
+    );
+}

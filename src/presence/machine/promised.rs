@@ -16,53 +16,83 @@ pub(super) struct Promised {
     pub(super) roll_seen: Roll,
     /// A fence device proves the loss of this node.
     pub(super) is_fenced: bool,
-    holder: Holder,
-    voter: Voter,
-    judge: Judge,
+    pub(super) holder: Holder,
+    pub(super) voter: Voter,
+    pub(super) judge: Judge,
     /// What this voter has on disk.
     pub(super) notes: Notes,
     /// The newest question to which each voter's answer has arrived.
-    answered: BTreeMap<NodeId, u64>,
-    ears: BTreeMap<NodeId, Ear>,
-    /// Until then this node slept, or heard no majority of the voters: the silence of others says nothing.
-    deaf_until: Mono,
-    lead: Option<Lead>,
+    pub(super) answered: BTreeMap<NodeId, u64>,
+    pub(super) ears: BTreeMap<NodeId, Ear>,
+    /// Until then this node heard no majority of the voters: the silence of others says nothing.
+    pub(super) deaf_until: Mono,
+    /// Until then this thread was not scheduled: heartbeats may be waiting in its sockets.
+    pub(super) slept_until: Mono,
+    /// When this daemon started. It may have renewed any lease until then.
+    pub(super) began: Mono,
+    /// Judges last renewals as `judge` does lease ends: a renewal is a promise of length zero.
+    pub(super) renewals: Judge,
+    /// Nodes that hold addresses under the short lease.
+    pub(super) short_leases: BTreeSet<NodeId>,
+    /// A list of voters that is newer than this node's log.
+    pub(super) borrowed: Option<Borrowed>,
+    pub(super) lead: Option<Lead>,
 }
+
+/// A list of voters learnt from a lease reply, so that a stalled disk does not cost the lease.
+#[derive(Debug)]
+pub(super) struct Borrowed {
+    roll: Roll,
+    voters: Vec<BTreeSet<NodeId>>,
+    /// When a voter last counted by it. Its log entry may have been truncated since.
+    confirmed: Mono,
+}
+
+/// Lengths for judging renewals.
+const RENEWALS: Lengths = Lengths {
+    longest_ms: 0,
+    ..Lengths::AGREED
+};
 
 /// What a voter hears of a node.
 #[derive(Debug, Default)]
-struct Ear {
-    lives: Lives,
+pub(super) struct Ear {
+    pub(super) lives: Lives,
     /// When it was last heard, and in which life: only while it is known to hear us, too.
-    heard: Option<(Mono, u64)>,
+    pub(super) heard: Option<(Mono, u64)>,
     /// The newest term that it has spoken in.
-    term: Term,
+    pub(super) term: Term,
     /// When the newest of our answers was given that is known to have arrived.
-    reached: Option<Mono>,
+    pub(super) reached: Option<Mono>,
     /// Questions that were answered lately.
-    replies: VecDeque<(u64, Mono)>,
+    pub(super) replies: VecDeque<(u64, Mono)>,
     /// What it does without a lease, and when it said so: to us, or to another voter that told us.
-    said: Option<(Word, Mono)>,
+    pub(super) said: Option<(Word, Mono)>,
     /// A life of it that is proven to be dead.
-    dead: Option<u64>,
+    pub(super) dead: Option<u64>,
+    /// When this voter last promised it anything.
+    pub(super) renewed: Mono,
 }
 
 /// What a leader keeps while its term lasts.
 #[derive(Debug, Default)]
-struct Lead {
-    since: Mono,
+pub(super) struct Lead {
+    pub(super) since: Mono,
     /// When each voter was asked the newest question that it answered as one that follows.
-    followed: BTreeMap<NodeId, Mono>,
-    /// Silent nodes, which every voter is asked to refuse.
-    doubted: BTreeSet<NodeId>,
-    told: BTreeMap<NodeId, PeerState>,
-    pledges: BTreeMap<NodeId, Pledge>,
-    majority: bool,
+    pub(super) followed: BTreeMap<NodeId, Mono>,
+    /// Silent nodes, which a voter is to refuse if it has not heard them for so many milliseconds either.
+    pub(super) doubted: BTreeMap<NodeId, u64>,
+    /// Suspected nodes that a fence device reports as off.
+    pub(super) powered_off: BTreeSet<NodeId>,
+    pub(super) startups: BTreeMap<NodeId, Startup>,
+    pub(super) told: BTreeMap<NodeId, PeerState>,
+    pub(super) pledges: BTreeMap<NodeId, Pledge>,
+    pub(super) majority: bool,
 }
 
 impl Ear {
     /// How long the node needs to stop what it ran, once it has no lease.
-    fn stops_after(&self, timing: &Timing) -> u64 {
+    pub(super) fn stops_after(&self, timing: &Timing) -> u64 {
         let own = timing.drift_ms + timing.stop_deadline_ms;
         let said = self.said.map_or(0, |(word, _)| {
             let watchdog_ms = word.pledge.map_or(0, |pledge| pledge.watchdog_ms);
@@ -72,13 +102,13 @@ impl Ear {
     }
 
     /// How long it may be silent: a node with a slower profile asks less often.
-    fn suspect_ms(&self, timing: &Timing) -> u64 {
+    pub(super) fn suspect_ms(&self, timing: &Timing) -> u64 {
         let said = self.said.map_or(0, |(word, _)| word.suspect_ms);
         timing.suspect_ms.max(said)
     }
 
     /// When a life that asked until it fell silent, and never got a lease, is over by itself.
-    fn gives_up_at(&self, timing: &Timing) -> Mono {
+    pub(super) fn gives_up_at(&self, timing: &Timing) -> Mono {
         let Some((heard, _)) = self.heard else {
             return Mono(0);
         };
@@ -106,6 +136,11 @@ impl Promised {
             answered: BTreeMap::new(),
             ears: BTreeMap::new(),
             deaf_until: Mono(0),
+            slept_until: Mono(0),
+            began: Mono(0),
+            renewals: Judge::new(Mono(0), RENEWALS, None),
+            short_leases: BTreeSet::new(),
+            borrowed: None,
             lead: None,
         }
     }
@@ -115,6 +150,8 @@ impl Promised {
         let found = self.notes.kept();
         self.voter = Voter::new(now, Lengths::AGREED, found);
         self.judge = Judge::new(now, Lengths::AGREED, found);
+        self.renewals = Judge::new(now, RENEWALS, None);
+        self.began = now;
     }
 
     pub(super) fn counts_by(&mut self, roll: Roll) {
@@ -134,12 +171,22 @@ impl Promised {
     }
 
     /// What this voter knows of who votes.
-    fn newest_roll(&self) -> Roll {
+    pub(super) fn newest_roll(&self) -> Roll {
         self.roll.max(self.roll_seen)
     }
 
-    pub(super) fn voters_changed(&mut self, now: Mono) {
-        self.judge.voters_changed(now);
+    pub(super) fn powered_off(&mut self, node: NodeId) {
+        // The report may be older than a heartbeat that has arrived since.
+        if let Some(lead) = &mut self.lead
+            && matches!(lead.told.get(&node), Some(PeerState::Suspect { .. }))
+        {
+            lead.powered_off.insert(node);
+        }
+    }
+
+    pub(super) fn startups(&self) -> Vec<(NodeId, Startup)> {
+        let all = self.lead.iter().flat_map(|lead| &lead.startups);
+        all.map(|(id, startup)| (*id, *startup)).collect()
     }
 
     pub(super) fn condemn(&mut self, node: NodeId, life: u64) {
@@ -153,7 +200,7 @@ impl Promised {
 
     /// Who slept has heard nobody, and blames nobody for it.
     pub(super) fn slept(&mut self, now: Mono) {
-        self.deaf_until = now;
+        self.slept_until = now;
     }
 
     /// What the leader knows, for the picture.
@@ -176,14 +223,10 @@ impl Promised {
     }
 
     /// When a node was last heard; the beginning of the term for one that never was.
-    fn heard(&self, node: NodeId, since: Mono) -> Mono {
+    pub(super) fn heard(&self, node: NodeId, since: Mono) -> Mono {
         let heard = self.ears.get(&node).and_then(|ear| ear.heard);
         heard.map_or(since, |(at, _)| at)
     }
-}
-
-fn is_lost(state: PeerState) -> bool {
-    matches!(state, PeerState::Suspect { .. } | PeerState::Expired)
 }
 
 /// After this time without its first lease a life is over. A voter that was just started promises nothing for a while.
@@ -247,9 +290,67 @@ impl Machine {
             true => Some(now),
             false => Some(self.promised.ears.get(&voter)?.heard?.0),
         });
-        if heard.is_none_or(|at| now.since(at) > self.timing.lease_ms) {
+        let limit_ms = match self.loss_ms {
+            0 => self.timing.lease_ms,
+            _ => {
+                let ears = self.promised.ears.values();
+                let each = ears.map(|ear| ear.suspect_ms(&self.timing));
+                each.fold(self.timing.suspect_ms, u64::max)
+            }
+        };
+        if heard.is_none_or(|at| now.since(at) > limit_ms) {
             self.promised.deaf_until = now;
         }
+    }
+
+    /// Leases may still depend on the former voters, for as long as the longest one that nodes ask for. This voter's limit covers
+    /// what it has been asked for lately, and a node asks for more only after a configuration change that the leader knows of.
+    pub(super) fn voters_changed(&mut self, now: Mono) {
+        self.promised.renewals.voters_changed(now);
+        if self.loss_ms == 0 {
+            return self.promised.judge.voters_changed(now);
+        }
+        let promised_ms = self.promised.voter.limit_ms().max(self.wanted_ms());
+        let votes = self.voters.iter().any(|set| set.contains(&self.me));
+        match votes {
+            true => self.promised.judge.voters_changed_within(now, promised_ms),
+            false => self.promised.judge.voters_changed(now),
+        }
+    }
+
+    /// How long a lease this node asks for.
+    fn wanted_ms(&self) -> u64 {
+        match self.promised.is_fenced {
+            true => Lengths::AGREED.longest_ms,
+            false if seeded(Bug::ShortRunLease) => self.timing.lease_ms,
+            false => self.timing.run_lease_ms(self.loss_ms),
+        }
+    }
+
+    /// The list of voters by which this node counts its own lease.
+    fn lease_voters(&self) -> (Roll, &[BTreeSet<NodeId>]) {
+        match &self.promised.borrowed {
+            Some(newer) if newer.roll > self.promised.roll => (newer.roll, &newer.voters),
+            _ => (self.promised.roll, &self.voters),
+        }
+    }
+
+    fn borrow_voters(&mut self, now: Mono, answer: &Answer) {
+        if !answer.voters.is_empty() && answer.roll > self.lease_voters().0 {
+            self.promised.borrowed = Some(Borrowed {
+                roll: answer.roll,
+                voters: answer.voters.clone(),
+                confirmed: now,
+            });
+            self.ask_at = now;
+        }
+        if let Some(borrowed) = &mut self.promised.borrowed
+            && answer.roll >= borrowed.roll
+        {
+            borrowed.confirmed = now;
+        }
+        let is_stale = |it: &mut Borrowed| now.since(it.confirmed) > Lengths::AGREED.longest_ms;
+        self.promised.borrowed.take_if(is_stale);
     }
 
     /// Another node asks this voter.
@@ -271,8 +372,12 @@ impl Machine {
         let mut answer = Answer {
             number: question.number,
             term: self.term,
+            roll: self.promised.roll,
             ..Answer::default()
         };
+        if self.loss_ms > 0 && question.roll < answer.roll {
+            answer.voters.clone_from(&self.voters);
+        }
         let arrived = ear
             .replies
             .iter()
@@ -287,7 +392,10 @@ impl Machine {
                 }
                 self.promised.condemn(node, life);
             }
-            let doubts = question.doubts.into_iter();
+            let suspects = question.suspects.iter();
+            let agreed = suspects.filter(|(node, ms)| self.is_silent_for(now, *node, *ms));
+            let agreed: Vec<NodeId> = agreed.map(|(node, _)| *node).collect();
+            let doubts = question.doubts.into_iter().chain(agreed);
             answer.refusals = doubts.map(|node| self.refuse(now, node)).collect();
         }
         let ear = self.promised.ears.entry(node).or_default();
@@ -301,13 +409,19 @@ impl Machine {
                 ear.heard = Some((now, question.life));
                 self.hung_up.remove(&node);
                 self.promised.judge.forget(node);
+                self.promised.renewals.forget(node);
             }
+            // A promise that cannot arrive would only delay the recovery by one more lease.
+            let is_deaf = self.loss_ms > 0 && ear.reached.is_some_and(|at| !hears_us(at));
             // Who has been removed from the cluster runs nothing any more.
-            if self.members.contains(&node) {
+            if self.members.contains(&node) && !is_deaf {
                 let rolls = (question.roll, roll);
                 self.promised.notes.asked(now, node, question.wanted_ms);
                 let voter = &mut self.promised.voter;
                 answer.promise_ms = voter.promise(now, node, question.wanted_ms, rolls);
+            }
+            if answer.promise_ms > 0 {
+                ear.renewed = now;
             }
         }
         ear.replies.push_back((question.number, now));
@@ -317,6 +431,21 @@ impl Machine {
         effects.push(Effect::Reply(node, answer));
     }
 
+    /// Whether this voter agrees that another node has been silent for so long.
+    fn is_silent_for(&self, now: Mono, node: NodeId, silent_ms: u64) -> bool {
+        let heard = self.promised.ears.get(&node).and_then(|ear| ear.heard);
+        node != self.me && heard.is_none_or(|(at, _)| now.since(at) >= silent_ms)
+    }
+
+    /// When this voter may last have promised a node anything.
+    fn renewed(&self, node: NodeId) -> Mono {
+        let renewed = match node == self.me {
+            true => self.asks.back().map(|(_, asked)| *asked).or(self.last_step),
+            false => self.promised.ears.get(&node).map(|ear| ear.renewed),
+        };
+        renewed.unwrap_or_default().max(self.promised.began)
+    }
+
     fn refuse(&mut self, now: Mono, node: NodeId) -> Refusal {
         let ends = self.promised.voter.refuse(now, node);
         let said = self.promised.ears.get(&node).and_then(|ear| ear.said);
@@ -324,6 +453,7 @@ impl Machine {
             node,
             ends_in_ms: ends.0.cast_signed() - now.0.cast_signed(),
             said: said.map(|(word, at)| (word, now.since(at))),
+            renewed_ago_ms: Some(now.since(self.renewed(node))),
         }
     }
 
@@ -348,8 +478,16 @@ impl Machine {
             Some(newer) if newer > answer.number => {
                 self.promised.answered.insert(from, newer);
             }
+            // The same after an interruption.
+            Some(older)
+                if self.loss_ms > 0
+                    && answer.number - older > self.timing.suspect_ms + self.timing.renew_ms =>
+            {
+                self.ask_at = now;
+            }
             Some(_) => {}
         }
+        self.borrow_voters(now, answer);
         if !self.held {
             self.unheeded_since.get_or_insert(now);
         }
@@ -367,6 +505,10 @@ impl Machine {
             let ends = Mono(now.0.saturating_add_signed(refusal.ends_in_ms));
             let judge = &mut self.promised.judge;
             judge.refused(refusal.node, from, asked, ends);
+            if let Some(ago_ms) = refusal.renewed_ago_ms {
+                let renewals = &mut self.promised.renewals;
+                renewals.refused(refusal.node, from, asked, now.minus(ago_ms));
+            }
             if let Some((word, ago_ms)) = refusal.said {
                 let ear = self.promised.ears.entry(refusal.node).or_default();
                 ear.take_word(word, now.minus(ago_ms));
@@ -376,8 +518,8 @@ impl Machine {
 
     /// What the promises of all voters come to.
     fn count_promises(&mut self, now: Mono) {
-        let holder = &self.promised.holder;
-        let Some(until) = holder.until(&self.voters) else {
+        let (holder, (_, voters)) = (&self.promised.holder, self.lease_voters());
+        let (Some(until), heard) = (holder.until(voters), holder.heard(voters)) else {
             return;
         };
         if until > self.lease_until {
@@ -387,7 +529,7 @@ impl Machine {
             self.lease_until = until;
         }
         // Whoever leads next asks a majority what this node said last. Who leads now has it written down.
-        let heard = holder.heard(&self.voters).unwrap_or(0);
+        let heard = heard.unwrap_or(0);
         if let Some((_, asked)) = self.asks.iter().find(|(number, _)| *number == heard) {
             self.heard_at = self.heard_at.max(*asked);
         }
@@ -400,10 +542,11 @@ impl Machine {
 
     /// Asks all voters, this node among them.
     pub(super) fn ask_voters(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let voters: BTreeSet<NodeId> = self.voters.iter().flatten().copied().collect();
         if now < self.ask_at {
             return;
         }
+        let (roll, voters) = self.lease_voters();
+        let voters: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
         if voters.is_empty() {
             self.ask_at = now.plus(self.timing.renew_ms);
             return;
@@ -412,8 +555,8 @@ impl Machine {
             self.promised.voter.is_alone();
         }
         let number = self.next_question(now);
-        let (doubts, dead) = self.accused();
-        let renew_ms = match doubts.is_empty() {
+        let accused = self.accusations();
+        let renew_ms = match accused.doubts.is_empty() && accused.suspects.is_empty() {
             true => self.timing.renew_ms,
             false => self.timing.renew_ms.min(Lengths::AGREED.refusal_ms / 3),
         };
@@ -424,19 +567,17 @@ impl Machine {
             number,
             heard: 0,
             term: self.term,
-            roll: self.promised.roll,
-            wanted_ms: match self.promised.is_fenced {
-                true => Lengths::AGREED.longest_ms,
-                false => self.timing.lease_ms,
-            },
+            roll,
+            wanted_ms: self.wanted_ms(),
             word: Word {
                 pledge: self.pledge,
                 drift_ms: self.timing.drift_ms,
                 stop_ms: self.timing.stop_deadline_ms,
                 suspect_ms: self.timing.suspect_ms,
+                loss_ms: self.loss_ms,
+                startup: self.startup,
             },
-            doubts,
-            dead,
+            ..accused
         };
         for voter in voters.iter().filter(|voter| **voter != self.me) {
             let heard = self.promised.answered.get(voter).copied().unwrap_or(0);
@@ -461,188 +602,13 @@ impl Machine {
             .holder
             .promised(self.me, question.number, now, ms);
         self.count_promises(now);
-        for node in &question.doubts {
+        let suspects = question.suspects.iter().map(|(node, _)| node);
+        for node in question.doubts.iter().chain(suspects) {
+            let renewed = self.renewed(*node);
+            self.promised.renewals.refused(*node, self.me, now, renewed);
             let ends = self.promised.voter.refuse(now, *node);
             let judge = &mut self.promised.judge;
             judge.refused(*node, self.me, now, ends);
         }
-    }
-
-    /// Whom the voters are to refuse, while this node leads: silent nodes, and lives that are dead.
-    fn accused(&self) -> (Vec<NodeId>, Vec<(NodeId, u64)>) {
-        let Some(lead) = self.promised.lead.as_ref().filter(|lead| lead.majority) else {
-            return Default::default();
-        };
-        let ears = self.promised.ears.iter();
-        (
-            lead.doubted.iter().copied().collect(),
-            ears.filter_map(|(id, ear)| Some((*id, ear.dead?)))
-                .collect(),
-        )
-    }
-
-    /// What this node judges while it leads.
-    pub(super) fn lead(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        if self.leader != Some(self.me) {
-            self.promised.lead = None;
-            return;
-        }
-        let mut lead = self.promised.lead.take().unwrap_or_else(|| Lead {
-            since: now,
-            ..Lead::default()
-        });
-        lead.followed
-            .retain(|id, _| self.voters.iter().any(|set| set.contains(id)));
-        let moment = majority_moment(&self.voters, &lead.followed, self.me, now);
-        let majority = moment.is_some_and(|moment| moment.plus(self.timing.lease_ms) > now);
-        if majority != lead.majority {
-            lead.majority = majority;
-            effects.push(Effect::Majority(majority));
-        }
-        // Who has no majority judges nobody.
-        if majority {
-            self.judge(now, &mut lead, effects);
-        }
-        self.promised.lead = Some(lead);
-    }
-
-    fn judge(&mut self, now: Mono, lead: &mut Lead, effects: &mut Vec<Effect>) {
-        lead.told.retain(|id, _| self.members.contains(id));
-        lead.pledges.retain(|id, _| self.members.contains(id));
-        lead.doubted.retain(|id| self.members.contains(id));
-        for id in &self.members {
-            let known = lead.told.get(id).copied();
-            let (state, pledge) = match *id == self.me {
-                true if now < self.lets_go_until => (known, self.pledge),
-                true => {
-                    let incarnation = self.incarnation;
-                    (Some(PeerState::Alive { incarnation }), self.pledge)
-                }
-                false => {
-                    let said = self.promised.ears.get(id).and_then(|ear| ear.said);
-                    let state = self.judge_peer(now, *id, lead.since, known);
-                    (state, said.and_then(|(word, _)| word.pledge))
-                }
-            };
-            if *id != self.me {
-                let is_lost = state.is_some_and(is_lost);
-                if is_lost && lead.doubted.insert(*id) {
-                    self.ask_at = now;
-                } else if !is_lost {
-                    lead.doubted.remove(id);
-                }
-            }
-            // What follows from a suspicion counts on it that the node gets no new lease: a majority has to refuse it first.
-            let refused = || self.free_from(now, *id).is_some();
-            let is_new = |state: &PeerState| {
-                known != Some(*state)
-                    && (!is_lost(*state) || known.is_some_and(is_lost) || refused())
-            };
-            if let Some(state) = state.filter(is_new) {
-                lead.told.insert(*id, state);
-                effects.push(Effect::Peer(*id, state));
-            }
-            if let Some(pledge) = pledge.filter(|pledge| lead.pledges.get(id) != Some(pledge)) {
-                lead.pledges.insert(*id, pledge);
-                effects.push(Effect::Pledged(*id, pledge));
-            }
-        }
-    }
-
-    fn judge_peer(
-        &self,
-        now: Mono,
-        id: NodeId,
-        since: Mono,
-        known: Option<PeerState>,
-    ) -> Option<PeerState> {
-        let life = self.promised.ears.get(&id).and_then(|ear| ear.heard);
-        let patience = self.patience_with(id);
-        if let Some((heard, incarnation)) = life
-            && (now.since(heard) <= patience || seeded(Bug::NeverSuspect))
-        {
-            // Who led before may be frozen, and go on with what it wanted. So nothing is planned before all know of this term,
-            // or have had the time to fall silent.
-            let term = self.promised.ears.get(&id).map(|ear| ear.term);
-            let knows = term >= Some(self.term) || now.since(since) > patience;
-            let is_known = matches!(known, Some(PeerState::Alive { .. }));
-            return match knows || is_known {
-                true => Some(PeerState::Alive { incarnation }),
-                false => known,
-            };
-        }
-        let excused = self.promised.heard(id, since).max(self.promised.deaf_until);
-        if !known.is_some_and(is_lost) && now.since(excused) <= patience {
-            return known;
-        }
-        let stopped = self.stopped_by(now, id).is_some_and(|at| now > at);
-        if stopped || known == Some(PeerState::Expired) {
-            return Some(PeerState::Expired);
-        }
-        Some(PeerState::Suspect {
-            heard: life.is_some(),
-        })
-    }
-
-    /// How long a node may be silent. A daemon that ended on a machine that is up gets the time of a restart.
-    fn patience_with(&self, id: NodeId) -> u64 {
-        let ear = self.promised.ears.get(&id);
-        let suspect_ms = ear.map_or(0, |ear| ear.suspect_ms(&self.timing));
-        suspect_ms.max(patience(&self.timing, &self.hung_up, id))
-    }
-
-    fn free_from(&self, now: Mono, id: NodeId) -> Option<Mono> {
-        let rolls = (self.promised.roll, self.promised.newest_roll());
-        let judge = &self.promised.judge;
-        judge.free_from(now, id, &self.voters, rolls)
-    }
-
-    /// When the last lease of each other node ends. Of one that a majority refuses that is certain. Of one that is heard, and is to
-    /// be refused now, this voter's own promise tells it: the others gave theirs to the same questions, and hear of it in time.
-    pub(super) fn lease_ends(&self, now: Mono) -> Vec<(NodeId, Mono)> {
-        if !self.promises {
-            return Vec::new();
-        }
-        let others = self.members.iter().filter(|id| **id != self.me);
-        let end = |id: NodeId| {
-            let promised = self.promised.voter.promised_until(id);
-            let unheard = promised.max(now).plus(self.timing.suspect_ms);
-            self.free_from(now, id).unwrap_or(unheard)
-        };
-        others.map(|id| (*id, end(*id))).collect()
-    }
-
-    /// When a silent node has stopped what it ran, if a majority refuses it.
-    fn stopped_by(&self, now: Mono, id: NodeId) -> Option<Mono> {
-        let free = self.free_from(now, id)?;
-        let Some(ear) = self.promised.ears.get(&id) else {
-            return Some(free.plus(self.timing.drift_ms + self.timing.stop_deadline_ms));
-        };
-        let stopped = free.plus(ear.stops_after(&self.timing));
-        Some(stopped.max(ear.gives_up_at(&self.timing)))
-    }
-
-    /// When time alone changes what this leader thinks of somebody.
-    pub(super) fn next_judgement(&self, now: Mono) -> Mono {
-        let never = Mono(u64::MAX);
-        let Some(lead) = self.promised.lead.as_ref().filter(|lead| lead.majority) else {
-            return never;
-        };
-        let others = self.members.iter().filter(|id| **id != self.me);
-        let due = others.map(|id| match lead.told.get(id) {
-            Some(PeerState::Expired) => never,
-            // It is to be refused first, and the voters' answers wake this node.
-            Some(PeerState::Alive { .. }) | None if lead.doubted.contains(id) => never,
-            Some(PeerState::Suspect { .. }) => {
-                let stopped = self.stopped_by(now, *id);
-                stopped.map_or(never, |at| at.plus(1))
-            }
-            Some(PeerState::Alive { .. }) | None => {
-                let heard = self.promised.heard(*id, lead.since);
-                let excused = heard.max(self.promised.deaf_until);
-                excused.plus(self.patience_with(*id) + 1)
-            }
-        });
-        due.min().unwrap_or(never)
     }
 }

@@ -6,6 +6,7 @@ use super::*;
 use crate::terms::Disks;
 
 mod promised;
+mod thresholds;
 
 const T: Timing = Timing::NORMAL;
 
@@ -176,10 +177,7 @@ fn a_cut_node_is_suspected_and_stops_before_it_is_called_expired() {
     w.isolate(3);
     w.run(4000);
     let suspect = w
-        .when(
-            1,
-            &Effect::Peer(NodeId(3), PeerState::Suspect { heard: true }),
-        )
+        .when(1, &Effect::Peer(NodeId(3), PeerState::Lost { heard: true }))
         .expect("suspected");
     assert!(
         suspect.since(cut_at) <= T.suspect_ms + 20,
@@ -218,10 +216,7 @@ fn a_leader_cut_off_loses_its_lease_before_the_next_one_may_recover() {
     let lost = lost.expect("the old leader noticed");
     assert!(lost.since(cut_at) <= T.lease_ms + 20);
     let suspect = w
-        .when(
-            2,
-            &Effect::Peer(NodeId(1), PeerState::Suspect { heard: true }),
-        )
+        .when(2, &Effect::Peer(NodeId(1), PeerState::Lost { heard: true }))
         .expect("suspected");
     assert!(
         suspect.since(cut_at) <= 400 + 20,
@@ -279,7 +274,7 @@ fn a_leader_that_slept_suspects_nobody_when_it_wakes() {
         *t >= woke
             && matches!(
                 e,
-                Effect::Peer(_, PeerState::Suspect { .. } | PeerState::Expired)
+                Effect::Peer(_, PeerState::Lost { .. } | PeerState::Expired)
             )
     }));
 }
@@ -338,7 +333,7 @@ fn a_node_that_hears_nothing_counts_as_silent_whatever_it_says() {
     w.run(10_000);
     assert!(!w.held(3));
     assert_eq!(w.lives_heard(3), [300], "nobody comes and goes");
-    let suspect = Effect::Peer(NodeId(3), PeerState::Suspect { heard: true });
+    let suspect = Effect::Peer(NodeId(3), PeerState::Lost { heard: true });
     let suspected = w.when(1, &suspect).expect("suspected").since(since);
     assert!(suspected <= 3 * T.suspect_ms, "after {suspected} ms");
     let lost = w.when(1, &Effect::Peer(NodeId(3), PeerState::Expired));
@@ -390,7 +385,7 @@ fn a_node_never_heard_is_late_rather_than_lost() {
     assert!(
         w.when(
             1,
-            &Effect::Peer(NodeId(3), PeerState::Suspect { heard: false })
+            &Effect::Peer(NodeId(3), PeerState::Lost { heard: false })
         )
         .is_some()
     );
@@ -459,11 +454,8 @@ fn a_daemon_that_ended_on_a_machine_that_is_up_gets_the_time_of_a_restart() {
     w.step(1, Event::HungUp(NodeId(3)));
     w.run(T.suspect_ms + 300);
     let suspected = |w: &World| {
-        w.when(
-            1,
-            &Effect::Peer(NodeId(3), PeerState::Suspect { heard: true }),
-        )
-        .is_some()
+        w.when(1, &Effect::Peer(NodeId(3), PeerState::Lost { heard: true }))
+            .is_some()
     };
     assert!(!suspected(&w));
     w.run(T.lease_ms);
@@ -480,7 +472,7 @@ fn a_machine_that_is_gone_is_suspected_however_it_went() {
     w.run(T.suspect_ms / 2);
     w.step(1, Event::Gone(NodeId(3)));
     w.run(T.suspect_ms / 2 + 20);
-    let suspect = Effect::Peer(NodeId(3), PeerState::Suspect { heard: true });
+    let suspect = Effect::Peer(NodeId(3), PeerState::Lost { heard: true });
     assert!(w.when(1, &suspect).is_some());
 }
 
@@ -500,7 +492,7 @@ fn a_deposed_leader_that_lives_has_the_patience_of_a_follower() {
     w.run(T.suspect_ms - T.renew_ms - 20);
     w.elect(3, 2, &[1]);
     w.run(1000);
-    let suspect = Effect::Peer(NodeId(1), PeerState::Suspect { heard: true });
+    let suspect = Effect::Peer(NodeId(1), PeerState::Lost { heard: true });
     assert_eq!(w.when(2, &suspect), None);
 }
 
@@ -514,7 +506,7 @@ fn a_node_that_slept_blames_nobody_for_the_silence() {
     w.stopped.clear();
     w.elect(2, 2, &[2, 3, 1]);
     w.run(1000);
-    let suspect = Effect::Peer(NodeId(1), PeerState::Suspect { heard: true });
+    let suspect = Effect::Peer(NodeId(1), PeerState::Lost { heard: true });
     assert_eq!(w.when(2, &suspect), None);
 }
 
@@ -535,7 +527,7 @@ fn a_leader_that_raft_does_not_hear_for_a_moment_is_asked_all_the_same() {
         },
     );
     w.run(2 * T.suspect_ms);
-    let suspect = Effect::Peer(NodeId(3), PeerState::Suspect { heard: true });
+    let suspect = Effect::Peer(NodeId(3), PeerState::Lost { heard: true });
     assert!(w.when(1, &suspect).is_none());
 }
 
@@ -682,7 +674,7 @@ fn a_late_copy_of_a_question_is_no_sign_of_life() {
         // What the node asked last comes again and again, as from a path on which it was held up.
         effects.extend(heard(&mut leader, at, &asked(7, 5_001)));
     }
-    let suspect = Effect::Peer(NodeId(2), PeerState::Suspect { heard: true });
+    let suspect = Effect::Peer(NodeId(2), PeerState::Lost { heard: true });
     assert!(effects.contains(&suspect), "{effects:?}");
     assert_eq!(granted(&effects), None, "and no lease is given for it");
 }

@@ -46,6 +46,11 @@ impl Judge {
         }
     }
 
+    /// The same where no promise of the former voters was longer than `promised_ms`.
+    pub(crate) fn voters_changed_within(&mut self, now: Mono, promised_ms: u64) {
+        self.former_until = self.former_until.max(now.plus(promised_ms));
+    }
+
     /// By which list this node counts; told after a change of the voters.
     pub(crate) fn counts_by(&mut self, roll: Roll) {
         if let Some((_, since)) = self.settled.filter(|(settled, _)| *settled == roll) {

@@ -62,7 +62,7 @@ impl Voter {
     }
 
     /// It promises for no longer than this.
-    pub(super) fn limit_ms(&self) -> u64 {
+    pub(crate) fn limit_ms(&self) -> u64 {
         self.limit_ms
     }
 

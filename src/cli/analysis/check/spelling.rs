@@ -34,6 +34,7 @@ pub(crate) const META: &[&str] = &[
     "remote-port",
     "requires",
     "resource-stickiness",
+    "stop-grace",
     "target-role",
 ];
 

@@ -128,7 +128,7 @@ fn type_name(kind: Kind) -> &'static str {
         Kind::Integer => "integer",
         Kind::Count => "nonnegative_integer",
         Kind::Score => "score",
-        Kind::Duration => "duration",
+        Kind::Duration | Kind::DurationBetween(..) => "duration",
         Kind::Timeout => "timeout",
         Kind::Percentage => "percentage",
         Kind::Text => "string",

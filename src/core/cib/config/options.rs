@@ -18,6 +18,8 @@ pub enum Kind {
     Score,
     /// A time span.
     Duration,
+    /// A time span within these limits, in milliseconds.
+    DurationBetween(u64, u64),
     /// A time span, or a negative number for "work it out".
     Timeout,
     /// A number with `%`.
@@ -496,6 +498,13 @@ pub const OPTIONS: &[ClusterOption] = &[
         "How long what `crm resource move` and `ban` ask for lasts when no time is given; 0 is until it is cleared",
     ),
     unset(option(
+        "node-loss-timeout",
+        Kind::DurationBetween(200, 9_000),
+        "",
+        Systole,
+        "How long a node may be silent before it is fenced or stops its resources; 5s if unset, 200ms with the timing profile fast",
+    )),
+    unset(option(
         "level-limit",
         Kind::Count,
         "",
@@ -520,6 +529,9 @@ impl Kind {
             Kind::Integer | Kind::Score => number(),
             Kind::Count => text::integer(value).is_some_and(|n| n >= 0),
             Kind::Duration => span::parse_ms(value).is_ok(),
+            Kind::DurationBetween(least, most) => {
+                span::parse_ms(value).is_ok_and(|ms| (least..=most).contains(&ms))
+            }
             Kind::Timeout => span::parse_ms(value).is_ok() || text::integer(value) < Some(0),
             Kind::Percentage => {
                 value.trim_end().ends_with('%') && text::integer(value).is_some_and(|n| n >= 0)
@@ -538,6 +550,7 @@ impl Kind {
             Kind::Count => "a number of at least 0".into(),
             Kind::Score => "a number, INFINITY or -INFINITY".into(),
             Kind::Duration => "a time span such as 30s or 5min".into(),
+            Kind::DurationBetween(least, most) => format!("a time span from {least}ms to {most}ms"),
             Kind::Timeout => "a time span such as 30s, or -1".into(),
             Kind::Percentage => "a percentage such as 80%".into(),
             Kind::Text => "a text".into(),

@@ -20,26 +20,26 @@ fn promising(n: u32) -> World {
 }
 
 impl World {
-    fn lost(&self, id: u32) -> Option<Mono> {
+    pub(super) fn lost(&self, id: u32) -> Option<Mono> {
         self.log.iter().find_map(|(t, i, e)| match e {
             Effect::LeaseLost(_) if *i == id => Some(*t),
             _ => None,
         })
     }
 
-    fn told(&self, by: u32, of: u32, is: impl Fn(&PeerState) -> bool) -> Option<Mono> {
+    pub(super) fn told(&self, by: u32, of: u32, is: impl Fn(&PeerState) -> bool) -> Option<Mono> {
         self.log.iter().find_map(|(t, i, e)| match e {
             Effect::Peer(node, state) if *i == by && node.0 == of && is(state) => Some(*t),
             _ => None,
         })
     }
 
-    fn expired(&self, by: u32, of: u32) -> Option<Mono> {
+    pub(super) fn expired(&self, by: u32, of: u32) -> Option<Mono> {
         self.told(by, of, |state| *state == PeerState::Expired)
     }
 
-    fn suspected(&self, by: u32, of: u32) -> Option<Mono> {
-        self.told(by, of, |state| matches!(state, PeerState::Suspect { .. }))
+    pub(super) fn declared_lost(&self, by: u32, of: u32) -> Option<Mono> {
+        self.told(by, of, |state| matches!(state, PeerState::Lost { .. }))
     }
 }
 
@@ -62,7 +62,7 @@ fn leases_outlast_a_leader_and_all_elections_that_fail() {
     assert!(w.told(2, 3, alive).is_some());
     w.run(5 * SECOND);
     assert!(w.expired(2, 1).is_some());
-    assert_eq!(w.suspected(2, 3), None);
+    assert_eq!(w.declared_lost(2, 3), None);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_new_leader_knows_of_the_old_one_only_when_that_knows_of_it() {
     );
     w.run(500);
     assert_eq!(w.told(2, 1, alive), None);
-    assert!(w.suspected(2, 1).is_some());
+    assert!(w.declared_lost(2, 1).is_some());
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn where_a_fence_device_proves_a_loss_a_lease_outlasts_a_switch_that_starts_anew
     for id in 1..=3 {
         assert_eq!(w.lost(id), None);
         assert_eq!(
-            w.suspected(1, id),
+            w.declared_lost(1, id),
             None,
             "a leader without majority judges nobody"
         );
@@ -152,7 +152,7 @@ fn a_cluster_learns_of_promises_one_node_after_the_other() {
         w.run(3 * SECOND);
         for id in 1..=3 {
             assert_eq!(w.lost(id), None, "{order:?}");
-            assert_eq!(w.suspected(1, id), None, "{order:?}");
+            assert_eq!(w.declared_lost(1, id), None, "{order:?}");
             assert!(w.nodes[id as usize - 1].promises);
         }
         assert!(

@@ -1,0 +1,150 @@
+//! The check between the policy and the executors: nothing is started or promoted while the
+//! ownership record says that it may be active elsewhere. It does not depend on the history, from
+//! which the policy decides.
+
+use super::*;
+use crate::cib::status::node_state::Place;
+use crate::cib::status::record;
+use crate::coordinator::ownership::{self, OnLoss, Owner};
+use crate::terms::text::is_true;
+
+/// The ownership record, and what presence says of its nodes.
+pub(super) struct Gate<'a> {
+    /// None where the check does not apply: below cluster level 3, and without quorum.
+    pub(super) cib: Option<&'a Cib>,
+    pub(super) peers: &'a BTreeMap<NodeId, Peer>,
+}
+
+impl<'a> Gate<'a> {
+    /// The entries that keep this action from beginning.
+    pub(super) fn blockers(&self, action: &Action) -> Vec<Owner<'a>> {
+        let promotes = match action.task {
+            Task::Resource(Verb::Start | Verb::MigrateTo) => false,
+            Task::Resource(Verb::Promote) => true,
+            _ => return Vec::new(),
+        };
+        let (Some(cib), Some(rsc), Some(node)) = (self.cib, &action.rsc, &action.node) else {
+            return Vec::new();
+        };
+        let is_clone = action.meta("clone").is_some();
+        // Instances of an anonymous clone are interchangeable, and so are promoted instances.
+        let is_counted = is_clone && (promotes || !is_true(action.meta("globally_unique")));
+        let limit = match (is_counted, promotes) {
+            (false, _) => Some(1),
+            (true, true) => limit(action, &["promoted_max", "master_max"]),
+            (true, false) => limit(action, &["clone_max"]),
+        };
+        let target = action.meta("migrate_target");
+        let competes = |owner: &Owner<'_>| {
+            let is_same = match is_counted {
+                true => owner.base() == rsc.id.base(),
+                false => owner.resource() == rsc.id.as_str(),
+            };
+            is_same
+                && owner.node_id() != &*node.uuid
+                && Some(owner.node()) != target
+                && (!promotes || owner.is_promoted())
+                && self.counts(cib, *owner)
+        };
+        let others: Vec<Owner<'a>> = ownership::owners(cib).filter(competes).collect();
+        match limit.is_some_and(|limit| others.len() >= limit) {
+            true => others,
+            false => Vec::new(),
+        }
+    }
+
+    fn counts(&self, cib: &Cib, owner: Owner<'_>) -> bool {
+        if owner.is_on_guest() {
+            // The policy orders a guest's resources after its container. But it takes the
+            // containers of a lost member for stopped before their budget has passed.
+            let on_lost_member = |it: Owner<'_>| self.is_lost(it) && self.expires(it);
+            return ownership::owners(cib).any(on_lost_member);
+        }
+        let ignored = owner.undertaking().map(|it| it.on_loss) == Some(OnLoss::Ignore);
+        !(ignored && self.is_lost(owner))
+    }
+
+    fn peer(&self, owner: Owner<'_>) -> Option<Peer> {
+        self.peers
+            .get(&NodeId(owner.node_id().parse().ok()?))
+            .copied()
+    }
+
+    fn is_lost(&self, owner: Owner<'_>) -> bool {
+        matches!(self.peer(owner), Some(Peer::Silent { .. } | Peer::Expired))
+    }
+
+    /// Whether the entry ends by itself, with its node's lease and its stop budget.
+    pub(super) fn expires(&self, owner: Owner<'_>) -> bool {
+        let is_silent = self
+            .peer(owner)
+            .is_some_and(|peer| !matches!(peer, Peer::Alive { .. }));
+        let state = self
+            .cib
+            .and_then(|cib| join::state_by_id(cib, owner.node_id()));
+        is_silent
+            && owner.open_undertaking().is_some()
+            && state.is_some_and(join::is_bound_by_lease)
+    }
+
+    /// Whether the action is blocked by an entry that ends by itself.
+    pub(super) fn delays(&self, action: &Action) -> bool {
+        self.blockers(action)
+            .into_iter()
+            .any(|owner| self.expires(owner))
+    }
+}
+
+fn limit(action: &Action, names: &[&str]) -> Option<usize> {
+    names
+        .iter()
+        .find_map(|name| action.meta(name)?.parse().ok())
+}
+
+impl Machine {
+    /// The CIB in which the check looks up owners; see [`Gate::cib`].
+    pub(super) fn gated_cib(&self) -> Option<Cib> {
+        let leads = matches!(self.authority, Authority::Leader(_));
+        let applies = self.checks_ownership && leads && !seeded(Bug::OwnershipIgnored);
+        applies.then(|| self.cib.clone())
+    }
+
+    /// A transition ends with actions that the record blocks until further notice. Where the owner
+    /// is online its history evidently disagrees with the record, so it is probed again, once.
+    pub(super) fn report_blocked(&mut self, effects: &mut Vec<Effect>) {
+        let (State::Walking(t), Some(cib)) = (&self.state, self.gated_cib()) else {
+            return;
+        };
+        let gate = Gate {
+            cib: Some(&cib),
+            peers: &self.peers,
+        };
+        let mut probes = Vec::new();
+        for action in t.walk.ready_actions() {
+            for owner in gate.blockers(action) {
+                self.is_blocked = true;
+                let (resource, node) = (owner.resource(), owner.node());
+                let is_online = matches!(gate.peer(owner), Some(Peer::Alive { .. }));
+                let entry = (owner.node_id().to_owned(), resource.to_owned());
+                if is_online && !owner.stop_failed() && self.probed_again.insert(entry) {
+                    let place = Place::new(owner.node_id(), node);
+                    probes.push(record::forgotten(&place, &resource.into()));
+                    continue;
+                }
+                let remedy = match is_online {
+                    true => format!("stop it there and run `crm resource refresh {resource}`"),
+                    false => format!(
+                        "bring {node} back, fence it, or switch it off and run `crm node clearstate {node}`"
+                    ),
+                };
+                effects.push(Effect::Say(format!(
+                    "{} is blocked: {resource} may still be active on {node}; {remedy}",
+                    action.told()
+                )));
+            }
+        }
+        if !probes.is_empty() {
+            self.write(Purpose::Other, Command::transaction(probes), effects);
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Recovery without a fence device: ownership ends with a node's lease plus each resource's stop budget.
+//!
+//! Addresses under the short lease are released while their node is only suspected. The node is
+//! still online for the policy, so their history there is removed and they are banned from it
+//! until it responds again or is lost.
+
+use super::*;
+use crate::cib::status::node_state::{NodeState, Place};
+use crate::cib::status::record;
+use crate::coordinator::ownership::{self, Owner};
+use crate::coordinator::vocab::Lapse;
+use crate::xml::Element;
+
+impl Lapse {
+    /// Whether an entry's stop budget has passed since the end of the run lease.
+    pub(crate) fn outlasts(&self, owner: Owner<'_>) -> bool {
+        let budget = owner.open_undertaking().map(|it| it.budget_ms);
+        budget
+            .zip(self.expired_ms)
+            .is_some_and(|(budget, expired)| expired >= budget)
+    }
+
+    /// The same since the end of the short lease.
+    pub(crate) fn outlasts_short(&self, owner: Owner<'_>) -> bool {
+        let undertaking = owner.open_undertaking();
+        let due = undertaking.and_then(|it| Some(it.short_lease_ms? + it.budget_ms));
+        due.zip(self.unrenewed_ms)
+            .is_some_and(|(due, unrenewed)| unrenewed >= due)
+    }
+}
+
+impl Machine {
+    pub(super) fn on_lapse(&mut self, id: NodeId, lapse: Lapse, effects: &mut Vec<Effect>) {
+        let is_silent = self
+            .peers
+            .get(&id)
+            .is_some_and(|peer| !matches!(peer, Peer::Alive { .. }));
+        let is_bound = join::state_of(&self.cib, id).is_some_and(join::is_bound_by_lease)
+            && self.pledge_of(id).is_some_and(|pledge| pledge.lets_go);
+        let under_way = self.writes.values().any(|it| *it == Purpose::Release(id));
+        if !matches!(self.authority, Authority::Leader(_)) || !is_silent || !is_bound || under_way {
+            return;
+        }
+        let (cib, node_id, name) = (self.cib.clone(), id.to_string(), self.name_of(id));
+        let owners = || ownership::owners_on(&cib, &node_id);
+        let mut due: Vec<Owner<'_>> = owners().filter(|it| lapse.outlasts(*it)).collect();
+        let mut commands = Vec::new();
+        if due.is_empty() {
+            let is_short = |it: &Owner<'_>| {
+                it.undertaking()
+                    .is_some_and(|it| it.short_lease_ms.is_some())
+            };
+            due = owners().filter(is_short).collect();
+            // All or none: the policy would stop the rest of a group before it moved a part.
+            let is_due = |it: &Owner<'_>| lapse.outlasts_short(*it) && !it.is_pending();
+            if due.is_empty() || !due.iter().all(is_due) || self.has_orders_out(id) {
+                return;
+            }
+            let place = Place::new(id, name.clone());
+            for owner in &due {
+                commands.push(record::forgotten(&place, &owner.resource().into()));
+                self.evicted.insert((id, owner.resource().to_owned()));
+            }
+        }
+        let resources: Vec<&str> = due.iter().map(|owner| owner.resource()).collect();
+        effects.push(Effect::Say(format!(
+            "lease and stop budget have passed on {name}: {} may be recovered",
+            resources.join(", ")
+        )));
+        commands.extend(due.into_iter().map(Owner::fulfilled));
+        self.write(
+            Purpose::Release(id),
+            Command::transaction(commands),
+            effects,
+        );
+    }
+
+    /// Whether the node may still carry out a command: its run lease is valid.
+    fn has_orders_out(&self, id: NodeId) -> bool {
+        let name = self.name_of(id);
+        let in_flight = match &self.state {
+            State::Walking(t) => t
+                .walk
+                .in_flight()
+                .any(|it| perform::place(it) == Some(&name)),
+            State::Idle | State::Planning(_) => false,
+        };
+        in_flight
+            || self
+                .given_up
+                .keys()
+                .any(|(node, _)| *node == id.to_string())
+    }
+
+    /// The policy's input: the CIB, with released addresses banned from their suspected node.
+    pub(super) fn planning_input(&self) -> Cib {
+        let is_online = |id: NodeId| {
+            join::state_of(&self.cib, id).is_some_and(|state| NodeState::read(state).is_active())
+        };
+        let mut evicted = self
+            .evicted
+            .iter()
+            .filter(|(id, _)| is_online(*id))
+            .peekable();
+        if evicted.peek().is_none() {
+            return self.cib.clone();
+        }
+        let mut root = self.cib.root().clone();
+        let constraints = root
+            .child_or_new("configuration")
+            .child_or_new("constraints");
+        for (id, resource) in evicted {
+            let name = self.name_of(*id);
+            constraints.push(
+                Element::new("rsc_location")
+                    .with("id", format!("short-lease-ended-{resource}-on-{name}"))
+                    .with("rsc", resource)
+                    .with("node", name.as_str())
+                    .with("score", "-INFINITY")
+                    .with("resource-discovery", "never"),
+            );
+        }
+        Cib::new(root)
+    }
+}

@@ -1,0 +1,237 @@
+//! The ownership check, its releases, and what a node's way of starting means.
+
+use super::*;
+use crate::coordinator::ownership::{self, OnLoss, Undertaking};
+use crate::coordinator::{Lapse, Startup};
+
+const H2: NodeId = NodeId(2);
+const STOPS: Undertaking = Undertaking {
+    on_loss: OnLoss::Stop,
+    budget_ms: 2_200,
+    short_lease_ms: None,
+};
+
+/// An idle cluster in which h2 owns `vip`.
+fn owned(fencing: &str, undertaking: Undertaking) -> World {
+    let mut w = World::new(&[("stonith-enabled", fencing)]);
+    w.step(Event::OwnershipKept);
+    w.lead();
+    let pledge = Pledge {
+        lets_go: true,
+        watchdog_ms: 0,
+        disks: Disks::NONE,
+    };
+    w.step(Event::Pledged(H2, pledge));
+    w.write(&ownership::merge(
+        undertaking.written_to(ownership::key("2", "vip").with("node", "h2")),
+    ));
+    w.settle();
+    w
+}
+
+impl World {
+    fn settle(&mut self) {
+        while self.machine.picture().busy {
+            self.plan(vec![]);
+        }
+    }
+
+    /// h2 is past its lease, and the policy starts `vip` on h3.
+    fn recover(&mut self) {
+        self.step(Event::Peer(H2, Peer::Expired));
+        self.plan(vec![run(1, "start", 3, &[])]);
+    }
+
+    fn lapsed(&mut self, unrenewed_ms: u64, expired_ms: Option<u64>) {
+        let unrenewed_ms = Some(unrenewed_ms);
+        self.step(Event::Lapsed(
+            H2,
+            Lapse {
+                unrenewed_ms,
+                expired_ms,
+            },
+        ));
+    }
+
+    fn is_owned(&self) -> bool {
+        ownership::find(&self.cib, "2", "vip").is_some()
+    }
+
+    fn restart(&mut self, id: u32, incarnation: u64, boot: u64, resumed: bool) {
+        self.step(Event::Started(NodeId(id), Startup { boot, resumed }));
+        self.step(Event::Peer(NodeId(id), Peer::Alive { incarnation }));
+    }
+}
+
+#[test]
+fn a_start_waits_for_the_stop_budget_of_a_lost_node() {
+    let mut w = owned("false", STOPS);
+    w.recover();
+    w.lapsed(7_399, Some(2_199));
+    assert!(w.orders.is_empty() && w.is_owned());
+    w.lapsed(7_400, Some(2_200));
+    assert_eq!((w.orders.len(), w.is_owned()), (1, false));
+}
+
+#[test]
+fn what_is_kept_or_failed_to_stop_is_blocked_until_an_operator_confirms() {
+    let kept = Undertaking {
+        on_loss: OnLoss::Keep,
+        ..STOPS
+    };
+    for (undertaking, failed) in [(kept, "false"), (STOPS, "true")] {
+        let mut w = owned("false", undertaking);
+        w.write(&ownership::merge(
+            ownership::key("2", "vip").with("stop-failed", failed),
+        ));
+        w.recover();
+        w.lapsed(u64::MAX, Some(u64::MAX));
+        assert!(w.orders.is_empty() && !w.machine.picture().busy);
+        assert!(
+            w.said
+                .iter()
+                .any(|it| it.contains("crm node clearstate h2")),
+            "{:?}",
+            w.said
+        );
+        let (target, by) = ("h2".into(), join::OPERATOR.into());
+        w.step(Event::FencedOutside { target, by });
+        // The first answer is to a request from before the confirmation was written.
+        while w.orders.is_empty() && w.machine.picture().busy {
+            w.plan(vec![run(1, "start", 3, &[])]);
+        }
+        assert_eq!(w.orders.len(), 1);
+    }
+}
+
+#[test]
+fn neither_a_restart_nor_a_removal_of_the_owner_releases_anything() {
+    let mut w = owned("false", STOPS);
+    w.restart(2, 21, 5, true);
+    w.step(Event::Members(vec![
+        (NodeId(1), "h1".into()),
+        (NodeId(3), "h3".into()),
+    ]));
+    w.write(&Command::delete_xpath("/cib/status/node_state[@id='2']"));
+    while w.machine.picture().busy {
+        w.plan(vec![run(1, "start", 3, &[])]);
+    }
+    assert!(w.orders.is_empty() && w.is_owned());
+}
+
+#[test]
+fn an_address_moves_off_a_suspected_node_when_its_short_lease_has_ended() {
+    let address = Undertaking {
+        budget_ms: 350,
+        short_lease_ms: Some(1_100),
+        ..STOPS
+    };
+    let mut w = owned("false", address);
+    w.step(Event::Peer(H2, Peer::Suspect { heard: true }));
+    w.lapsed(1_449, None);
+    assert!(w.is_owned());
+    w.lapsed(1_450, None);
+    assert!(!w.is_owned());
+    assert_eq!(w.state("2", "join").as_deref(), Some("member"));
+    let ban = "short-lease-ended-vip-on-h2";
+    assert!(w.machine.planning_input().root().find_id(ban).is_some());
+    w.step(Event::Peer(H2, Peer::Alive { incarnation: 20 }));
+    assert!(w.machine.planning_input().root().find_id(ban).is_none());
+}
+
+#[test]
+fn a_suspected_node_is_not_fenced_and_fencing_is_withdrawn_when_it_responds() {
+    let mut w = owned("true", STOPS);
+    w.step(Event::Peer(H2, Peer::Suspect { heard: true }));
+    assert_eq!(w.state("2", "join").as_deref(), Some("member"));
+    w.step(Event::Peer(H2, Peer::Silent { heard: true }));
+    let (alive, mut effects) = (Peer::Alive { incarnation: 20 }, Vec::new());
+    w.machine
+        .step(w.now, 0, Event::Peer(H2, alive), &mut effects);
+    assert!(
+        effects
+            .iter()
+            .any(|it| matches!(it, Effect::Withdraw(name) if name.as_str() == "h2"))
+    );
+}
+
+#[test]
+fn a_reload_keeps_transient_attributes_and_a_reboot_ends_them_and_all_claims() {
+    let mut w = owned("false", STOPS);
+    let place = Place::new(2, "h2");
+    w.write(&crate::cib::status::attribute::set(
+        &place,
+        None,
+        "pingd",
+        Some("1"),
+    ));
+    w.restart(2, 21, 5, true);
+    assert_eq!(
+        (w.attribute("2", "pingd").as_deref(), w.is_owned()),
+        (Some("1"), true)
+    );
+    w.restart(2, 22, 6, true);
+    assert_eq!((w.attribute("2", "pingd"), w.is_owned()), (None, false));
+}
+
+#[test]
+fn tickets_end_only_when_no_member_has_stayed_up() {
+    for (resumed, is_kept) in [(true, true), (false, false)] {
+        let mut w = owned("false", STOPS);
+        let ticket = Element::new("ticket_state")
+            .with("id", "site")
+            .with("granted", "true");
+        w.write(&Command::modify("status", Element::new("tickets").with_child(ticket)).or_create());
+        w.step(Event::Authority(Authority::Leader(Term(4)), w.cib.clone()));
+        for id in 1..=3 {
+            w.restart(id, 100 + u64::from(id), 5, resumed && id == 3);
+        }
+        assert_eq!(w.cib.root().find_id("site").is_some(), is_kept);
+        assert_eq!(w.state("1", "incarnation").as_deref(), Some("101"));
+    }
+}
+
+#[test]
+fn a_node_that_was_cut_off_from_its_storage_rejoins_only_after_a_reboot() {
+    let mut w = owned("true", STOPS);
+    w.restart(2, 21, 5, true);
+    let place = Place::new(2, "h2");
+    w.write(&crate::cib::status::attribute::set(
+        &place,
+        None,
+        "#node-unfenced",
+        Some("17"),
+    ));
+    let (target, by) = ("h2".into(), "h1".into());
+    w.step(Event::FencedOutside { target, by });
+    w.restart(2, 22, 5, true);
+    assert_eq!(w.state("2", "join").as_deref(), Some("down"));
+    w.restart(2, 23, 6, false);
+    assert_eq!(w.state("2", "join").as_deref(), Some("member"));
+}
+
+#[test]
+fn a_policy_that_keeps_panicking_is_reported_and_leadership_is_handed_over() {
+    let mut w = World::new(&[]);
+    w.lead();
+    let mut handed_over = false;
+    for _ in 0..3 {
+        let (plan, why) = (*w.asked.last().expect("a request"), "injected".to_owned());
+        let mut effects = Vec::new();
+        w.machine
+            .step(w.now, 0, Event::PlanFailed { plan, why }, &mut effects);
+        for effect in effects {
+            match effect {
+                Effect::Plan { plan, .. } => w.asked.push(plan),
+                effect => handed_over |= matches!(effect, Effect::HandOver),
+            }
+        }
+        assert_eq!(
+            w.machine.picture().plan_failure.as_deref(),
+            Some("injected")
+        );
+        w.now = w.now.plus(PLAN_RETRY_MS);
+        w.step(Event::Tick);
+    }
+    assert!(handed_over);
+}

@@ -1,0 +1,151 @@
+//! The guard's state in the runtime directory, so that its successor meets the same deadlines.
+//!
+//! `journal` has the boot id, then the daemon's messages as JSON lines; it is rewritten when it has
+//! grown. `lease` has one line, overwritten in place: the moment at which addresses under the short
+//! lease end (0 if there are none), then the lease. The native address agent reads that moment, too.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use super::watch::Watch;
+use super::{Lease, Word};
+use crate::clock::Mono;
+use crate::daemon::runtime;
+
+/// The journal is rewritten when it has this many lines more than twice what is needed.
+const SLACK: usize = 256;
+/// Length of the line in `lease`.
+const LEASE_BYTES: usize = 160;
+
+/// The open files.
+#[derive(Debug)]
+pub(in crate::daemon) struct Journal {
+    dir: PathBuf,
+    /// None after an error, until the next rewrite.
+    journal: Option<File>,
+    lease: File,
+    lines_left: usize,
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    // Resource parameters may be passwords.
+    let mut options = OpenOptions::new();
+    options
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .mode(0o600)
+        .open(path)
+}
+
+fn line(word: &Word) -> Vec<u8> {
+    let mut line = serde_json::to_vec(word).unwrap_or_default();
+    line.push(b'\n');
+    line
+}
+
+impl Journal {
+    /// The file from which the end of the short lease can be read.
+    pub(in crate::daemon) fn lease_file(dir: &Path) -> PathBuf {
+        dir.join("lease")
+    }
+
+    /// Whether a guard is running, or was killed: one that ends in order removes its journal.
+    pub(in crate::daemon) fn exists(dir: &Path) -> bool {
+        Self::read(dir).is_some()
+    }
+
+    fn read(dir: &Path) -> Option<String> {
+        let text = fs::read_to_string(dir.join("journal")).ok()?;
+        let (boot, words) = text.split_once('\n')?;
+        (boot == runtime::boot_id().to_string()).then(|| words.to_owned())
+    }
+
+    /// Restores into `watch` what the previous guard left. Only the holder of the guard's lock may call this.
+    pub(super) fn open(dir: &Path, watch: &mut Watch, now: Mono) -> io::Result<Self> {
+        if let Some(words) = Self::read(dir) {
+            let text = fs::read_to_string(Self::lease_file(dir)).unwrap_or_default();
+            let lease = text
+                .split_once(' ')
+                .and_then(|(_, it)| serde_json::from_str::<Lease>(it).ok());
+            // The last line may be incomplete.
+            let words = words
+                .lines()
+                .filter_map(|line| serde_json::from_str(line).ok());
+            for word in words.chain(lease.map(Word::Lease)) {
+                // As heard long ago: no daemon is known to be at work.
+                watch.hear(Mono(0), word);
+            }
+            if watch.stops().is_empty() {
+                watch.hear(now, Word::Health);
+            }
+        }
+        let mut journal = Self {
+            dir: dir.to_owned(),
+            journal: None,
+            lease: create(&Self::lease_file(dir))?,
+            lines_left: 0,
+        };
+        journal.write_lease(watch)?;
+        journal.rewrite(watch)?;
+        Ok(journal)
+    }
+
+    /// Records a message that `watch` has just taken in.
+    pub(super) fn record(&mut self, word: &Word, watch: &Watch) {
+        let written = match word {
+            Word::Lease(_) | Word::Renewed(..) => self.write_lease(watch),
+            Word::MayRun(_) | Word::Gone(_) | Word::Promoted(..) | Word::Step(..) => {
+                self.append(word, watch)
+            }
+            Word::Hello(_) | Word::Health | Word::Reset | Word::Bye => Ok(()),
+        };
+        if let Err(e) = written
+            && self.journal.take().is_some()
+        {
+            tracing::warn!(
+                "failed to write the guard's journal in {}: {e}",
+                self.dir.display()
+            );
+        }
+    }
+
+    /// Nothing is left for a successor to do.
+    pub(super) fn remove(&mut self) {
+        self.journal = None;
+        let _ = fs::remove_file(self.dir.join("journal"));
+    }
+
+    fn append(&mut self, word: &Word, watch: &Watch) -> io::Result<()> {
+        match &mut self.journal {
+            Some(journal) if self.lines_left > 0 => {
+                self.lines_left -= 1;
+                journal.write_all(&line(word))
+            }
+            _ => self.rewrite(watch),
+        }
+    }
+
+    fn rewrite(&mut self, watch: &Watch) -> io::Result<()> {
+        let words = watch.as_words();
+        let mut text = format!("{}\n", runtime::boot_id()).into_bytes();
+        text.extend(words.iter().flat_map(line));
+        let new = self.dir.join("journal.new");
+        let mut file = create(&new)?;
+        file.set_len(0)?;
+        file.write_all(&text)?;
+        fs::rename(new, self.dir.join("journal"))?;
+        self.journal = Some(file);
+        self.lines_left = words.len() + SLACK;
+        Ok(())
+    }
+
+    fn write_lease(&self, watch: &Watch) -> io::Result<()> {
+        let due = watch.addresses_due().unwrap_or_default().0;
+        let line = format!("{due} {}", serde_json::to_string(&watch.current_lease())?);
+        self.lease
+            .write_all_at(format!("{line:<LEASE_BYTES$}\n").as_bytes(), 0)
+    }
+}

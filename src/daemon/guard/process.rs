@@ -1,0 +1,128 @@
+//! The guard's process, and how a daemon starts one.
+//!
+//! A real-time thread watches the lease and kills cgroups at their deadlines. The main thread runs
+//! the agents, which would otherwise inherit that priority, and does all the logging meanwhile.
+
+use std::path::Path;
+use std::process::ExitCode;
+use std::sync::{Mutex, mpsc};
+use std::time::Duration;
+
+use super::listen::{self, Job};
+use super::stopping::{self, Progress};
+use super::{Feeder, Slots, Wanted, is_there, socket_of};
+use crate::clock::Mono;
+use crate::daemon::{agent_env, log, runtime};
+use crate::process::{self, ControlGroup};
+use crate::rpc::{NodeConfig, Paths};
+use crate::terms::CrmExit;
+
+/// How long a daemon waits for a guard that does not come, and how often it logs that it waits for one at work.
+const PATIENCE_MS: u32 = 30_000;
+/// How often it checks that the guard it waits for is still there.
+const RESPAWN_MS: u64 = 500;
+
+/// Connects to this node's guard, and starts one if there is none. One that is stopping resources is
+/// waited for, so that the cluster sees what is left afterwards.
+pub(in crate::daemon) async fn start(paths: &Paths, program: &Path, feeder: &Mutex<Feeder>) {
+    let connected = || feeder.lock().expect("no panic while held").connect();
+    if connected() {
+        return;
+    }
+    spawn(&paths.data, program);
+    let (mut told, mut checked) = (Mono::now(), Mono::now());
+    let mut was_there = false;
+    while !connected() {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+        if Mono::now().since(checked) >= RESPAWN_MS {
+            checked = Mono::now();
+            // The new guard may have found an expired lease in the journal, acted, and exited.
+            let is_there = is_there(&paths.data);
+            was_there |= is_there;
+            if !is_there {
+                spawn(&paths.data, program);
+            }
+        }
+        if Mono::now().since(told) < u64::from(PATIENCE_MS) {
+            continue;
+        }
+        told = Mono::now();
+        if !std::mem::take(&mut was_there) {
+            tracing::error!("the guard does not answer, so nothing will be started on this node");
+            return;
+        }
+        tracing::warn!(
+            "what ran here before is still being stopped; this node takes part when that has ended"
+        );
+        let more = sd_notify::NotifyState::ExtendTimeoutUsec(2_000 * PATIENCE_MS);
+        let _ = sd_notify::notify(&[more]);
+    }
+}
+
+/// Starts a guard. A second one waits until the first has ended.
+pub(in crate::daemon) fn spawn(data: &Path, program: &Path) {
+    let args = ["guard".as_ref(), "--dir".as_ref(), data.as_os_str()];
+    if let Err(e) = process::detach(program, &args) {
+        tracing::error!("this node has no guard, so nothing can be started on it: {e}");
+    }
+}
+
+/// What `systole guard` does.
+pub fn guard_process(dir: Option<&Path>) -> ExitCode {
+    log::init();
+    let paths = Paths::of(dir);
+    let config = match NodeConfig::load(&paths) {
+        Ok(config) => config,
+        Err(e) => {
+            tracing::error!("{e}");
+            return ExitCode::from(CrmExit::CONFIG.0.try_into().unwrap_or(1));
+        }
+    };
+    let watchdog = watchdog(&paths, &config);
+    let place = agent_env::place(&paths, &config.name);
+    let (register, journal) = (runtime::agent_register(&paths), runtime::guard_dir(&paths));
+    let socket = socket_of(&paths.data);
+    let (jobs, inbox) = mpsc::channel::<(Job, mpsc::Sender<Progress>)>();
+    let node = config.name.clone();
+    let watching = std::thread::spawn(move || {
+        if let Err(e) = process::favour_this_thread() {
+            tracing::debug!("the guard runs without real-time scheduling: {e}");
+        }
+        listen::serve(&socket, watchdog.as_ref(), journal.as_deref(), |job| {
+            // The guard is in the daemon's cgroup, so it finds those of resources there.
+            let groups = ControlGroup::base(node.as_str());
+            let deadlines = stopping::deadlines(&job.tasks);
+            let (progress, reports) = mpsc::channel();
+            jobs.send((job, progress)).is_ok()
+                && stopping::enforce(groups.as_ref(), deadlines, &reports)
+        })
+    });
+    for (job, progress) in inbox {
+        stopping::carry_out(&place, &register, &job, &progress);
+    }
+    match watching.join() {
+        Ok(Ok(())) => ExitCode::SUCCESS,
+        Ok(Err(e)) => {
+            tracing::error!("the guard cannot listen: {e}");
+            ExitCode::FAILURE
+        }
+        Err(_) => ExitCode::FAILURE,
+    }
+}
+
+fn watchdog(paths: &Paths, config: &NodeConfig) -> Option<Wanted> {
+    let watchdog = config.watchdog.as_ref()?;
+    let timeout_ms = watchdog.timeout_ms().unwrap_or_else(|e| {
+        tracing::error!("the timeout of the watchdog is taken for 5s: {e}");
+        5_000
+    });
+    Some(Wanted {
+        device: watchdog.device.clone(),
+        timeout_ms,
+        slots: Slots {
+            devices: config.sbd.clone().unwrap_or_default().devices,
+            node: config.name.to_string(),
+            marks: paths.data.clone(),
+        },
+    })
+}

@@ -1,0 +1,359 @@
+//! Carries out the stop plan: clean stops in their order, and a kill at each deadline.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::sync::watch;
+
+use super::listen::Job;
+use super::watch::Task;
+use crate::clock::Mono;
+use crate::executor::agent::{Place, systemd};
+use crate::executor::{self, Invocation};
+use crate::process::{self, ControlGroup};
+use crate::terms::{OcfExit, RscId, Verb};
+
+/// The watchdog is not fed while addresses are being removed.
+const ADDRESS_TIMEOUT_MS: u64 = 1_000;
+
+/// These agents still run notify scripts after their stop.
+const LINGERING: [&str; 2] = ["vrrp", "VirtualServer"];
+
+/// What the thread that runs agents tells the real-time thread.
+pub(super) enum Progress {
+    /// This resource needs no kill.
+    Done(RscId),
+    /// All tasks have ended; true if everything has certainly stopped.
+    Finished(bool),
+}
+
+/// When each resource's cgroup is to be killed.
+pub(super) fn deadlines(tasks: &[Task]) -> BTreeMap<RscId, Mono> {
+    let each = tasks
+        .iter()
+        .filter_map(|task| Some((task.call.rsc.clone(), task.kill_at?)));
+    each.collect()
+}
+
+/// Kills cgroups at their deadlines until the job is finished, and returns its result. It touches
+/// no disk and starts no process, so it is on time however the agents fare.
+pub(super) fn enforce(
+    groups: Option<&ControlGroup>,
+    mut deadlines: BTreeMap<RscId, Mono>,
+    progress: &Receiver<Progress>,
+) -> bool {
+    loop {
+        let now = Mono::now();
+        for (rsc, _) in deadlines.extract_if(.., |_, at| *at <= now) {
+            // An error shows in the kill that the other thread repeats.
+            let _ = groups
+                .and_then(|base| base.child(rsc.as_str()))
+                .map(|it| it.kill());
+        }
+        let next = deadlines.values().min();
+        match progress.recv_timeout(next.map_or(Duration::from_secs(60), |at| at.wait_from(now))) {
+            Ok(Progress::Done(rsc)) => drop(deadlines.remove(&rsc)),
+            Ok(Progress::Finished(stopped)) => return stopped,
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return false,
+        }
+    }
+}
+
+/// Runs the agents of a job.
+pub(super) fn carry_out(place: &Place, register: &Path, job: &Job, progress: &Sender<Progress>) {
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+    else {
+        return;
+    };
+    let stopper = Stopper {
+        place,
+        ended: watch::Sender::default(),
+        progress,
+    };
+    let stopped = if job.replaces_daemon {
+        // A start that goes on unseen could end after its stop.
+        let killed = process::kill_leftovers(register);
+        tracing::error!(
+            "the daemon did not stop {} resources in time: killed it and {killed} of its agents, and stopping them",
+            job.tasks.len()
+        );
+        runtime.block_on(join_all(job.tasks.iter().map(|task| stopper.in_turn(task))))
+    } else {
+        runtime.block_on(join_all(
+            job.tasks.iter().map(|task| stopper.remove_address(task)),
+        ))
+    };
+    if job.replaces_daemon {
+        let is_over =
+            |task: &&Task| task.stops && !LINGERING.contains(&task.call.agent.kind.as_str());
+        kill_remains(
+            place,
+            job.tasks
+                .iter()
+                .filter(is_over)
+                .map(|task| task.call.rsc.as_str())
+                .collect(),
+        );
+    }
+    let _ = progress.send(Progress::Finished(stopped.into_iter().all(|it| it)));
+}
+
+fn kill_remains(place: &Place, resources: Vec<&str>) {
+    let groups = ControlGroup::base(place.node.as_str());
+    executor::shell::kill_what_is_left(groups.as_ref(), &place.node, resources);
+}
+
+struct Stopper<'a> {
+    place: &'a Place,
+    ended: watch::Sender<BTreeSet<RscId>>,
+    progress: &'a Sender<Progress>,
+}
+
+impl Stopper<'_> {
+    async fn remove_address(&self, task: &Task) -> bool {
+        self.call(task, Verb::Stop, ADDRESS_TIMEOUT_MS).await
+    }
+
+    /// True when the resource has certainly been stopped, or demoted if that is all it needs.
+    async fn in_turn(&self, task: &Task) -> bool {
+        let mut ended = self.ended.subscribe();
+        let deadline = || async {
+            match task.kill_at {
+                Some(at) => tokio::time::sleep(at.wait_from(Mono::now())).await,
+                None => std::future::pending().await,
+            }
+        };
+        let cleanly = async {
+            drop(ended.wait_for(|ended| task.after.is_subset(ended)).await);
+            let demoted = match task.demote_ms {
+                Some(timeout_ms) => {
+                    self.call_until(task, Verb::Demote, timeout_ms, deadline())
+                        .await
+                }
+                None => true,
+            };
+            let is_late = task.kill_at.is_some_and(|at| at <= Mono::now());
+            demoted && !task.stops
+                || !is_late
+                    && self
+                        .call_until(task, Verb::Stop, task.call.timeout_ms, deadline())
+                        .await
+        };
+        let is_clean = tokio::select! {
+            biased;
+            () = deadline() => false,
+            is_clean = cleanly => is_clean,
+        };
+        let is_lingering = LINGERING.contains(&task.call.agent.kind.as_str());
+        let is_done = match is_clean {
+            // Once more, should a start have only begun.
+            true if is_lingering => self.call(task, Verb::Stop, task.call.timeout_ms).await,
+            true => true,
+            false => self.by_force(task).await,
+        };
+        // What a clean stop has left behind is still killed at the deadline.
+        if is_clean && (is_lingering || !task.stops) {
+            let _ = self.progress.send(Progress::Done(task.call.rsc.clone()));
+        }
+        self.ended
+            .send_modify(|ended| ended.extend([task.call.rsc.clone()]));
+        is_done
+    }
+
+    /// Kills the resource, then lets its agent clean up and say whether that was all.
+    async fn by_force(&self, task: &Task) -> bool {
+        if systemd::is_unit(&task.call.agent) {
+            self.call(task, systemd::KILL.into(), task.call.timeout_ms)
+                .await;
+        }
+        let (place, rsc) = (self.place.clone(), task.call.rsc.clone());
+        let killing = tokio::task::spawn_blocking(move || kill_remains(&place, vec![rsc.as_str()]));
+        let _ = killing.await;
+        self.call(task, Verb::Stop, task.call.timeout_ms).await
+    }
+
+    async fn call(&self, task: &Task, verb: Verb, timeout_ms: u64) -> bool {
+        self.call_until(task, verb, timeout_ms, std::future::pending())
+            .await
+    }
+
+    async fn call_until(
+        &self,
+        task: &Task,
+        verb: Verb,
+        timeout_ms: u64,
+        end: impl Future<Output = ()>,
+    ) -> bool {
+        let call = &task.call;
+        let invocation = Invocation {
+            agent: call.agent.clone(),
+            rsc: call.rsc.clone(),
+            task: verb.clone(),
+            params: call.params.clone(),
+            timeout_ms,
+            kill_process_only: false,
+        };
+        let outcome = executor::shell::run_agent(self.place, invocation, None, None, end).await;
+        let (rsc, result) = (&call.rsc, outcome.rc.text());
+        match verb {
+            Verb::Stop => tracing::warn!("{rsc}: stopped by the guard: {result}"),
+            verb => tracing::warn!("{rsc}: {verb} by the guard: {result}"),
+        }
+        outcome.rc == OcfExit::OK
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+    use crate::daemon::agent_env;
+    use crate::daemon::guard::StopCall;
+    use crate::rpc::Paths;
+    use crate::terms::{AgentName, NodeName};
+
+    /// Its start leaves a process that no stop ends, and with `hang=1` its stop waits for that process.
+    const AGENT: &str = r#"#!/bin/sh
+pid="$HA_RSCTMP/$OCF_RESOURCE_INSTANCE.pid"
+case $1 in
+start) setsid sleep 1000 </dev/null >/dev/null 2>&1 & echo $! >"$pid"; exit 0 ;;
+stop) while [ "$OCF_RESKEY_hang" ] && [ -e "/proc/$(cat "$pid")/exe" ]; do sleep 0.05; done ;;
+esac
+sleep "${OCF_RESKEY_pause:-0}"
+echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
+"#;
+
+    struct Node {
+        dir: tempfile::TempDir,
+        place: Place,
+    }
+
+    impl Node {
+        fn new() -> Self {
+            let dir = tempfile::tempdir().expect("a temporary directory");
+            let root = dir.path();
+            let agent = root.join("ocf/resource.d/test/service");
+            std::fs::create_dir_all(agent.parent().expect("a path")).expect("writable");
+            std::fs::write(&agent, AGENT).expect("writable");
+            std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755)).expect("ours");
+            let name = NodeName::from(format!("guard-{}", root.display()));
+            let place = Place {
+                ocf_root: root.join("ocf"),
+                rsctmp: root.to_owned(),
+                ..agent_env::place(&Paths::new(Some(root.to_owned())), &name)
+            };
+            Self { dir, place }
+        }
+
+        fn started(&self, rsc: &str, params: &[(&str, &str)]) -> Task {
+            let call = StopCall {
+                rsc: rsc.into(),
+                agent: AgentName::new("ocf", Some("test"), "service"),
+                params: params
+                    .iter()
+                    .map(|(a, b)| ((*a).into(), (*b).into()))
+                    .collect(),
+                timeout_ms: 60_000,
+            };
+            let start = Invocation {
+                agent: call.agent.clone(),
+                rsc: call.rsc.clone(),
+                task: Verb::Start,
+                params: Vec::new(),
+                timeout_ms: 60_000,
+                kill_process_only: false,
+            };
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build();
+            let run =
+                executor::shell::run_agent(&self.place, start, None, None, std::future::pending());
+            assert_eq!(runtime.expect("a runtime").block_on(run).rc, OcfExit::OK);
+            assert!(self.runs(rsc));
+            Task {
+                call,
+                demote_ms: None,
+                stops: true,
+                after: BTreeSet::new(),
+                kill_at: None,
+            }
+        }
+
+        fn runs(&self, rsc: &str) -> bool {
+            let pid = std::fs::read_to_string(self.dir.path().join(format!("{rsc}.pid")));
+            let stat =
+                std::fs::read_to_string(format!("/proc/{}/stat", pid.expect("started").trim()));
+            stat.is_ok_and(|stat| !stat.contains(") Z"))
+        }
+
+        /// The agent calls that ended, in their order.
+        fn stop(&self, tasks: Vec<Task>) -> Vec<String> {
+            let (progress, reports) = std::sync::mpsc::channel();
+            let names: Vec<RscId> = tasks.iter().map(|task| task.call.rsc.clone()).collect();
+            let job = Job {
+                tasks,
+                replaces_daemon: true,
+            };
+            carry_out(
+                &self.place,
+                &self.dir.path().join("agents"),
+                &job,
+                &progress,
+            );
+            assert!(enforce(None, BTreeMap::new(), &reports));
+            let mut looks = 0..1000;
+            while names.iter().any(|rsc| self.runs(rsc.as_str())) {
+                assert!(looks.next().is_some(), "a process is left");
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            let calls = std::fs::read_to_string(self.dir.path().join("calls"));
+            calls
+                .expect("agents ran")
+                .lines()
+                .map(str::to_owned)
+                .collect()
+        }
+    }
+
+    #[test]
+    fn the_guard_ends_what_a_stop_does_not_find() {
+        let node = Node::new();
+        assert_eq!(node.stop(vec![node.started("quick", &[])]), ["stop quick"]);
+    }
+
+    #[test]
+    fn dependants_stop_first_and_a_promoted_instance_is_demoted() {
+        let node = Node::new();
+        let db = Task {
+            after: ["app".into()].into(),
+            demote_ms: Some(60_000),
+            ..node.started("db", &[])
+        };
+        let app = node.started("app", &[("pause", "0.3")]);
+        assert_eq!(
+            node.stop(vec![db, app]),
+            ["stop app", "demote db", "stop db"]
+        );
+    }
+
+    #[test]
+    fn a_stop_that_hangs_is_cut_short_at_its_deadline() {
+        let node = Node::new();
+        let stuck = Task {
+            kill_at: Some(Mono::now().plus(300)),
+            ..node.started("stuck", &[("hang", "1")])
+        };
+        let fs = Task {
+            after: ["stuck".into()].into(),
+            ..node.started("fs", &[])
+        };
+        assert_eq!(node.stop(vec![fs, stuck]), ["stop stuck", "stop fs"]);
+    }
+}

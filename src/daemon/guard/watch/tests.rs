@@ -1,0 +1,222 @@
+//! When the guard acts, and on what.
+
+use super::*;
+use crate::terms::AgentName;
+
+fn lease(until: u64) -> Word {
+    Word::Lease(Lease {
+        until,
+        stop_by: if until == 0 { 0 } else { until + 500 },
+        keep: false,
+        heard: 0,
+    })
+}
+
+fn may_run(rsc: &str) -> Word {
+    Word::MayRun(StopCall {
+        rsc: rsc.into(),
+        agent: AgentName::new("ocf", Some("systole"), "IPaddr2"),
+        params: Vec::new(),
+        timeout_ms: 20_000,
+    })
+}
+
+fn names(watch: &Watch) -> Vec<String> {
+    let stops = watch.stops();
+    stops.iter().map(|stop| stop.rsc.to_string()).collect()
+}
+
+#[test]
+fn acts_when_a_frozen_daemon_lets_its_lease_run_out() {
+    let mut watch = Watch::default();
+    watch.hear(Mono(1_000), lease(2_000));
+    watch.hear(Mono(1_001), may_run("vip"));
+    assert_eq!(watch.look(Mono(1_900)), Verdict::Wait(Mono(2_000)));
+    assert_eq!(watch.look(Mono(2_000)), Verdict::Act);
+    assert_eq!(names(&watch), ["vip"]);
+}
+
+/// rules/safety S12: from the end of the lease on, only a node on which nothing runs is kept from being reset.
+#[test]
+fn the_watchdog_starves_from_the_end_of_the_lease_until_everything_is_stopped() {
+    let mut watch = Watch::default();
+    assert!(watch.may_feed(Mono(500)), "nothing runs yet");
+    watch.hear(Mono(1_000), lease(2_000));
+    watch.hear(Mono(1_001), may_run("vip"));
+    assert!(watch.may_feed(Mono(1_999)));
+    assert!(!watch.may_feed(Mono(2_000)));
+    watch.hear(Mono(2_050), lease(2_000));
+    assert!(
+        !watch.may_feed(Mono(2_050)),
+        "that it is at it is not enough"
+    );
+    watch.hear(Mono(2_300), Word::Gone("vip".into()));
+    assert!(watch.may_feed(Mono(2_300)));
+    watch.hear(Mono(2_400), may_run("vip"));
+    assert!(!watch.may_feed(Mono(2_400)));
+    let keep = Lease {
+        until: 2_000,
+        stop_by: 2_500,
+        keep: true,
+        heard: 0,
+    };
+    watch.hear(Mono(2_500), Word::Lease(keep));
+    assert!(watch.may_feed(Mono(2_500)));
+}
+
+#[test]
+fn leaves_a_daemon_that_is_at_it_until_the_stop_deadline() {
+    let mut watch = Watch::default();
+    watch.hear(Mono(1_000), lease(2_000));
+    watch.hear(Mono(1_000), may_run("vip"));
+    watch.hear(Mono(2_050), lease(2_000));
+    assert_eq!(watch.look(Mono(2_100)), Verdict::Wait(Mono(2_300)));
+    watch.hear(Mono(2_480), lease(2_000));
+    assert_eq!(watch.look(Mono(2_500)), Verdict::Act);
+}
+
+#[test]
+fn a_daemon_that_stopped_everything_is_left_alone() {
+    let mut watch = Watch::default();
+    watch.hear(Mono(1_000), lease(2_000));
+    watch.hear(Mono(1_000), may_run("vip"));
+    watch.hear(Mono(2_100), Word::Gone("vip".into()));
+    assert!(matches!(watch.look(Mono(2_600)), Verdict::Wait(_)));
+    assert!(matches!(watch.look(Mono(62_500)), Verdict::Leave));
+}
+
+#[test]
+fn what_runs_on_without_a_lease_is_guarded_and_nothing_is_not() {
+    let mut watch = Watch::default();
+    let keep = |until| {
+        Word::Lease(Lease {
+            until,
+            stop_by: until + 500,
+            keep: true,
+            heard: 0,
+        })
+    };
+    watch.hear(Mono(1_000), keep(2_000));
+    watch.hear(Mono(1_000), may_run("vip"));
+    assert!(matches!(watch.look(Mono(99_000)), Verdict::Wait(_)));
+    watch.hear(Mono(99_000), Word::Gone("vip".into()));
+    assert!(matches!(watch.look(Mono(100_000)), Verdict::Wait(_)));
+    assert_eq!(watch.look(Mono(159_000)), Verdict::Leave);
+}
+
+/// The daemon says the lease first; should that ever be the other way round, nothing is stopped for it at once.
+#[test]
+fn a_start_before_the_first_lease_is_given_the_time_of_silence() {
+    let mut watch = Watch::default();
+    watch.hear(Mono(5_000), lease(0));
+    watch.hear(Mono(5_050), may_run("vip"));
+    assert_eq!(watch.look(Mono(5_060)), Verdict::Wait(Mono(5_300)));
+    assert_eq!(watch.look(Mono(5_300)), Verdict::Act);
+}
+
+#[test]
+fn a_restarted_daemon_inherits_the_lease_and_what_runs() {
+    let mut watch = Watch::default();
+    watch.hear(Mono(1_000), lease(2_000));
+    watch.hear(Mono(1_000), may_run("a"));
+    watch.hear(Mono(1_000), may_run("b"));
+    watch.hear(Mono(1_500), lease(0));
+    assert_eq!(watch.look(Mono(1_700)), Verdict::Wait(Mono(2_000)));
+    // It has looked at one of them so far; of the other it does not know.
+    watch.hear(Mono(1_800), Word::Gone("a".into()));
+    assert_eq!(names(&watch), ["b"]);
+}
+
+fn step(rsc: &str, on_loss: OnLoss, budget_ms: u64, short_lease_ms: Option<u64>) -> Word {
+    let step = StopStep {
+        undertaking: crate::coordinator::ownership::Undertaking {
+            on_loss,
+            budget_ms,
+            short_lease_ms,
+        },
+        after: Vec::new(),
+        demote_ms: 20_000,
+        stop_ms: 20_000,
+    };
+    Word::Step(rsc.into(), Some(step))
+}
+
+fn watching(words: impl IntoIterator<Item = Word>) -> Watch {
+    let mut watch = Watch::default();
+    for word in [lease(6_000), Word::Renewed(6_000, 800)]
+        .into_iter()
+        .chain(words)
+    {
+        watch.hear(Mono(1_000), word);
+    }
+    watch
+}
+
+#[test]
+fn a_responsive_daemon_has_until_the_first_deadline_of_the_plan() {
+    let mut watch = watching([step("db", OnLoss::Stop, 2_200, None), may_run("db")]);
+    watch.hear(Mono(7_900), lease(6_000));
+    assert_eq!(watch.look(Mono(7_999)), Verdict::Wait(Mono(8_000)));
+    assert_eq!(watch.look(Mono(8_000)), Verdict::Act);
+    assert_eq!(watch.tasks(Mono(8_000))[0].kill_at, Some(Mono(8_000)));
+}
+
+#[test]
+fn kept_and_demoted_resources_neither_wake_the_guard_nor_starve_the_watchdog() {
+    let mut watch = watching([
+        step("unmanaged", OnLoss::Keep, 0, None),
+        step("db", OnLoss::Demote, 2_200, None),
+        may_run("unmanaged"),
+        may_run("db"),
+    ]);
+    assert!(matches!(watch.look(Mono(99_000)), Verdict::Wait(_)) && watch.may_feed(Mono(99_000)));
+    watch.hear(Mono(1_000), Word::Promoted("db".into(), true));
+    assert!(watch.look(Mono(6_000)) == Verdict::Act && !watch.may_feed(Mono(6_000)));
+    let tasks = watch.tasks(Mono(6_000));
+    assert_eq!(
+        (tasks.len(), tasks[0].demote_ms, tasks[0].stops),
+        (1, Some(20_000), false)
+    );
+}
+
+#[test]
+fn an_address_is_removed_once_when_its_short_lease_lapses_and_services_stay() {
+    let mut watch = watching([
+        step("vip", OnLoss::Stop, 350, Some(1_100)),
+        may_run("vip"),
+        may_run("db"),
+    ]);
+    assert_eq!(watch.look(Mono(2_000)), Verdict::Wait(Mono(2_050)));
+    assert_eq!(watch.look(Mono(2_050)), Verdict::RemoveAddresses);
+    assert_eq!(watch.take_addresses().len(), 1);
+    assert_eq!(watch.look(Mono(2_050)), Verdict::Wait(Mono(6_000)));
+}
+
+#[test]
+fn a_new_guard_meets_the_deadlines_of_one_that_was_killed() {
+    use crate::daemon::guard::Journal;
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut first = Watch::default();
+    let mut journal = Journal::open(dir.path(), &mut first, Mono(1_000)).expect("writable");
+    let churn = (0..600).flat_map(|_| [may_run("web"), Word::Gone("web".into())]);
+    for word in [
+        lease(6_000),
+        step("db", OnLoss::Stop, 2_200, None),
+        may_run("db"),
+    ]
+    .into_iter()
+    .chain(churn)
+    {
+        first.hear(Mono(1_000), word.clone());
+        journal.record(&word, &first);
+    }
+    let mut second = Watch::new(Mono(3_000));
+    let mut journal = Journal::open(dir.path(), &mut second, Mono(3_000)).expect("writable");
+    // A daemon that has no lease of its own does not know the deadline.
+    second.hear(Mono(5_990), lease(0));
+    assert_eq!(second.look(Mono(5_999)), Verdict::Wait(Mono(6_000)));
+    assert_eq!(second.look(Mono(6_000)), Verdict::Act);
+    assert_eq!(second.tasks(Mono(6_000)), first.tasks(Mono(6_000)));
+    journal.remove();
+    assert!(!Journal::exists(dir.path()));
+}

@@ -1,0 +1,55 @@
+//! The runtime directory: files that daemon and guard write while a disk may be frozen, and that
+//! must not outlive a boot.
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::PathBuf;
+
+use crate::rpc::Paths;
+
+/// Names a directory on a tmpfs for a node that is not in the usual places.
+const RUNTIME_DIR: &str = "SYSTOLE_RUNTIME_DIR";
+
+/// A private subdirectory; none where the node has no runtime directory.
+fn subdirectory(paths: &Paths, name: &str) -> Option<PathBuf> {
+    let usual = Paths::new(None);
+    let named = std::env::var_os(RUNTIME_DIR).filter(|dir| !dir.is_empty());
+    let dir = match named {
+        Some(dir) => PathBuf::from(dir),
+        None if paths.data == usual.data => usual.socket.parent()?.to_owned(),
+        None => return None,
+    };
+    let made = DirBuilder::new().recursive(true).mode(0o755).create(&dir);
+    let dir = dir.join(name);
+    made.and_then(|()| DirBuilder::new().recursive(true).mode(0o700).create(&dir))
+        .inspect_err(|e| tracing::warn!("failed to create {}: {e}", dir.display()))
+        .ok()?;
+    Some(dir)
+}
+
+/// Where running agents are registered.
+pub(super) fn agent_register(paths: &Paths) -> PathBuf {
+    subdirectory(paths, "agents").unwrap_or_else(|| paths.data.join("run/agents"))
+}
+
+/// Where the guard keeps its journal. On a disk it keeps none: it must never wait for one.
+pub(super) fn guard_dir(paths: &Paths) -> Option<PathBuf> {
+    subdirectory(paths, "guard")
+}
+
+/// Identifies this boot of the machine, or this run of the container; 0 if unknown.
+pub(super) fn boot_id() -> u64 {
+    let Ok(boot) = std::fs::read_to_string("/proc/sys/kernel/random/boot_id") else {
+        return 0;
+    };
+    let init = std::fs::read_to_string("/proc/1/stat").unwrap_or_default();
+    let fields = init.rsplit_once(')').map(|(_, fields)| fields);
+    let started = fields
+        .and_then(|it| it.split_whitespace().nth(19))
+        .unwrap_or_default();
+    // FNV-1a: the value is compared across releases.
+    let bytes = boot.trim().bytes().chain(started.bytes());
+    bytes.fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    })
+}

@@ -1,0 +1,176 @@
+//! A daemon is working or visibly failed. When a long-lived task panics or hangs, the daemon logs it
+//! and exits: the service manager restarts it, another node leads, and resources keep running.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+
+use crate::raft::Raft;
+use crate::terms::CrmExit;
+use crate::{coordinator, executor, fencer};
+
+/// Between two checks. Hangs are counted in checks, so a suspended process blames nobody.
+const CHECK: Duration = Duration::from_secs(1);
+/// A loop that handles no event for so many checks hangs.
+const LOOP_CHECKS: u32 = 30;
+/// The same for one run of the policy.
+const POLICY_CHECKS: u32 = 120;
+
+/// Starts tasks whose panic ends the daemon.
+#[derive(Debug, Clone)]
+pub(super) struct Supervisor {
+    failures: mpsc::Sender<String>,
+}
+
+impl Supervisor {
+    /// The receiver yields the first failure.
+    pub(super) fn new() -> (Self, mpsc::Receiver<String>) {
+        let (failures, first) = mpsc::channel(1);
+        (Self { failures }, first)
+    }
+
+    pub(super) fn spawn(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let (task, failures) = (tokio::spawn(task), self.failures.clone());
+        tokio::spawn(async move {
+            if let Err(e) = task.await
+                && e.is_panic()
+            {
+                let _ = failures.try_send(format!("{name} failed: {e}"));
+            }
+        });
+    }
+}
+
+/// Tells a hang from progress by a value that must keep changing.
+#[derive(Debug)]
+struct Stall {
+    name: &'static str,
+    limit: u32,
+    last: Option<u64>,
+    checks: u32,
+}
+
+impl Stall {
+    fn new(name: &'static str, limit: u32) -> Self {
+        Self {
+            name,
+            limit,
+            last: None,
+            checks: 0,
+        }
+    }
+
+    /// One check, with none for a task that has nothing to do. True if it hangs.
+    fn hangs(&mut self, progress: Option<u64>) -> bool {
+        let is_stalled = progress.is_some() && progress == self.last;
+        self.checks = if is_stalled { self.checks + 1 } else { 0 };
+        self.last = progress;
+        self.checks >= self.limit
+    }
+}
+
+/// The tasks that are watched for hangs.
+pub(super) struct Watched {
+    pub(super) router_steps: Arc<AtomicU64>,
+    pub(super) coordinator: coordinator::Handle,
+    pub(super) executor: executor::shell::Handle,
+    pub(super) fencer: fencer::shell::Handle,
+    pub(super) raft: Raft,
+}
+
+impl Watched {
+    /// Watches from a thread of its own: a hung task may block the whole runtime.
+    pub(super) fn start(self) -> std::io::Result<()> {
+        let fencer_steps = Arc::<AtomicU64>::default();
+        let (fencer, steps) = (self.fencer.clone(), Arc::clone(&fencer_steps));
+        tokio::spawn(async move {
+            while fencer.ask(fencer::Question::Registered).await.is_some() {
+                steps.fetch_add(1, Ordering::Relaxed);
+                tokio::time::sleep(5 * CHECK).await;
+            }
+        });
+        let (coordinator, executor) = (self.coordinator.clone(), self.executor.clone());
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(5 * CHECK).await;
+                coordinator.tell(coordinator::Event::Tick);
+                executor.send(executor::Event::Tick).await;
+            }
+        });
+        let thread = std::thread::Builder::new().name("supervisor".into());
+        thread.spawn(move || self.watch(&fencer_steps)).map(drop)
+    }
+
+    fn watch(&self, fencer_steps: &AtomicU64) {
+        let mut stalls = [
+            Stall::new("the coordinator", LOOP_CHECKS),
+            Stall::new("the executor", LOOP_CHECKS),
+            Stall::new("the fencer", LOOP_CHECKS),
+            Stall::new("the daemon's loop", LOOP_CHECKS),
+            Stall::new("the policy", POLICY_CHECKS),
+        ];
+        loop {
+            std::thread::sleep(CHECK);
+            // A new daemon could not start on that disk, and would lose the lease.
+            if self.raft.disk_busy_ms() > 1_000 {
+                continue;
+            }
+            let progress = [
+                Some(self.coordinator.steps()),
+                Some(self.executor.steps()),
+                Some(fencer_steps.load(Ordering::Relaxed)),
+                Some(self.router_steps.load(Ordering::Relaxed)),
+                self.coordinator.planning(),
+            ];
+            for (stall, progress) in stalls.iter_mut().zip(progress) {
+                if stall.hangs(progress) {
+                    let (name, seconds) = (stall.name, stall.limit);
+                    tracing::error!(
+                        "{name} has made no progress for {seconds} s: restarting the daemon"
+                    );
+                    std::process::exit(CrmExit::FATAL.0);
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_panic_is_reported_and_a_regular_end_is_not() {
+        let (supervisor, mut failures) = Supervisor::new();
+        supervisor.spawn("finished", async {});
+        supervisor.spawn("housekeeping", async { panic!("injected") });
+        let failure = failures.recv().await.expect("a failure");
+        assert!(
+            failure.starts_with("housekeeping failed") && failure.contains("injected"),
+            "{failure}"
+        );
+    }
+
+    #[test]
+    fn only_a_task_with_work_and_without_progress_hangs() {
+        let mut stall = Stall::new("task", 2);
+        let seen = [
+            None,
+            None,
+            None,
+            Some(1),
+            Some(1),
+            Some(2),
+            Some(2),
+            Some(2),
+        ];
+        let hangs = seen.map(|progress| stall.hangs(progress));
+        assert_eq!(hangs.iter().position(|it| *it), Some(7));
+    }
+}

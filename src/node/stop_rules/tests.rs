@@ -1,0 +1,170 @@
+//! Actions and budgets that follow from a configuration.
+
+use super::*;
+use crate::xml::Limits;
+
+const UNFENCED: Protection = Protection {
+    has_device: false,
+    short_lease_ms: Some(1_100),
+};
+
+fn primitive(id: &str, agent: &str, meta: &[(&str, &str)]) -> String {
+    let (provider, kind) = agent.split_once(':').expect("provider:type");
+    format!(
+        r#"<primitive id="{id}" class="ocf" provider="{provider}" type="{kind}">{}<operations>
+        <op id="{id}-stop" name="stop" interval="0" timeout="30s"/>
+        <op id="{id}-demote" name="demote" interval="0" timeout="10s"/></operations></primitive>"#,
+        pairs("meta_attributes", id, meta)
+    )
+}
+
+fn pairs(tag: &str, id: &str, all: &[(&str, &str)]) -> String {
+    let pair = |(name, value): &(&str, &str)| {
+        format!(r#"<nvpair id="{id}-{name}" name="{name}" value="{value}"/>"#)
+    };
+    format!(
+        r#"<{tag} id="{id}-set">{}</{tag}>"#,
+        all.iter().map(pair).collect::<String>()
+    )
+}
+
+fn clone_of(id: &str, inner: &str, meta: &[(&str, &str)]) -> String {
+    format!(
+        r#"<clone id="{id}">{}{inner}</clone>"#,
+        pairs("meta_attributes", id, meta)
+    )
+}
+
+fn rules(
+    options: &[(&str, &str)],
+    resources: &str,
+    constraints: &str,
+    protection: Protection,
+) -> StopRules {
+    let text = format!(
+        r#"<cib validate-with="pacemaker-3.9" have-quorum="1"><configuration><crm_config>{}</crm_config>
+        <nodes><node id="1" uname="h1"/><node id="2" uname="h2"/></nodes>
+        <resources>{resources}</resources><constraints>{constraints}</constraints></configuration><status/></cib>"#,
+        pairs("cluster_property_set", "o", options)
+    );
+    let cib = Cib::parse(text, &Limits::default()).expect("a CIB");
+    StopRules::read(&cib, &Input::at(1_800_000_000), &"h1".into(), protection)
+}
+
+fn undertaking(rules: &StopRules, local: &[(&str, bool)], id: &str) -> Undertaking {
+    let local = local
+        .iter()
+        .map(|(id, contained)| (RscId::from(*id), *contained));
+    rules.undertakings(&local.collect())[&RscId::from(id)]
+}
+
+#[test]
+fn only_a_contained_service_gets_the_short_grace() {
+    let resources = primitive("web", "heartbeat:nginx", &[])
+        + &primitive("fs", "heartbeat:Filesystem", &[])
+        + &primitive("db", "heartbeat:pgsql", &[("stop-grace", "9s")]);
+    let unfenced = rules(&[], &resources, "", UNFENCED);
+    let budget =
+        |rules, id, contained| undertaking(rules, &[(id, contained)], id).budget_ms - KILL_MS;
+    assert_eq!(budget(&unfenced, "web", true), 2_000);
+    assert_eq!(budget(&unfenced, "web", false), 30_000);
+    assert_eq!(
+        budget(&unfenced, "fs", true),
+        30_000,
+        "a FUSE helper is not the mount"
+    );
+    assert_eq!(budget(&unfenced, "db", true), 9_000);
+    let protection = Protection {
+        has_device: true,
+        short_lease_ms: None,
+    };
+    assert_eq!(
+        budget(&rules(&[], &resources, "", protection), "web", true),
+        30_000
+    );
+}
+
+#[test]
+fn budgets_add_up_along_the_chain_of_what_runs_here() {
+    let members =
+        primitive("fs", "heartbeat:Filesystem", &[]) + &primitive("db", "heartbeat:pgsql", &[]);
+    let resources = format!(
+        r#"<group id="g">{members}</group>{}"#,
+        primitive("app", "heartbeat:anything", &[])
+    );
+    let rules = rules(
+        &[],
+        &resources,
+        r#"<rsc_order id="o1" first="g" then="app"/>"#,
+        UNFENCED,
+    );
+    let all = [("fs", false), ("db", true), ("app", true)];
+    let budgets = all.map(|(id, _)| undertaking(&rules, &all, id).budget_ms - KILL_MS);
+    assert_eq!(budgets, [34_000, 4_000, 2_000]);
+    assert_eq!(
+        undertaking(&rules, &all[..2], "fs").budget_ms - KILL_MS,
+        32_000
+    );
+}
+
+#[test]
+fn the_configuration_decides_between_stop_demote_and_keep() {
+    let resources = primitive("plain", "lab:A", &[])
+        + &primitive("unmanaged", "lab:A", &[("is-managed", "false")])
+        + &primitive("anywhere", "lab:A", &[("requires", "nothing")])
+        + &clone_of(
+            "dbs",
+            &primitive("db", "lab:A", &[]),
+            &[("promotable", "true")],
+        );
+    let actions = |options| {
+        let rules = rules(options, &resources, "", UNFENCED);
+        ["plain", "unmanaged", "anywhere", "db"]
+            .map(|id| rules.initial(id).expect("a rule").on_loss)
+    };
+    use OnLoss::{Demote, Ignore, Keep, Stop};
+    assert_eq!(actions(&[]), [Stop, Keep, Ignore, Stop]);
+    assert_eq!(
+        actions(&[("no-quorum-policy", "demote")]),
+        [Stop, Keep, Ignore, Demote]
+    );
+    assert_eq!(actions(&[("maintenance-mode", "True")]), [Keep; 4]);
+}
+
+#[test]
+fn only_an_address_that_can_move_by_itself_has_the_short_lease() {
+    let address = |id| primitive(id, "systole:IPaddr2", &[]);
+    let resources = ["lone", "front", "tied", "follower"].map(address).concat()
+        + &format!(
+            r#"<group id="pair">{}{}</group>"#,
+            address("left"),
+            address("right")
+        )
+        + &format!(
+            r#"<group id="g">{}{}</group>"#,
+            address("member"),
+            primitive("web", "lab:A", &[])
+        )
+        + &primitive("db", "lab:A", &[])
+        + &clone_of("proxies", &primitive("proxy", "lab:A", &[]), &[]);
+    let constraints = r#"<rsc_colocation id="c1" rsc="front" with-rsc="proxies" score="INFINITY"/>
+        <rsc_order id="o1" first="proxies" then="front"/>
+        <rsc_colocation id="c2" rsc="db" with-rsc="tied" score="INFINITY"/>
+        <rsc_order id="o2" first="tied" then="follower"/>"#;
+    let rules = rules(&[], &resources, constraints, UNFENCED);
+    let is_short = |id: &&str| rules.initial(id).expect("a rule").short_lease_ms.is_some();
+    let all = [
+        "lone", "front", "tied", "follower", "left", "right", "member",
+    ];
+    let short: Vec<&str> = all.into_iter().filter(is_short).collect();
+    assert_eq!(short, ["lone", "front", "left", "right"]);
+}
+
+#[test]
+fn an_ordering_cycle_leaves_no_resource_waiting() {
+    let resources = primitive("a", "lab:A", &[]) + &primitive("b", "lab:A", &[]);
+    let cycle = r#"<rsc_order id="o1" first="a" then="b"/><rsc_order id="o2" first="b" then="a"/>"#;
+    let rules = rules(&[], &resources, cycle, UNFENCED);
+    assert_eq!(rules.order.len(), 2);
+    assert!(rules.rules.values().all(|rule| rule.after.is_empty()));
+}

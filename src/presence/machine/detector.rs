@@ -1,0 +1,328 @@
+//! The leader's failure detector: when a peer is suspect, lost, or past its lease.
+//!
+//! Suspicion is the leader's own opinion and permits only reversible actions. A loss needs the
+//! loss timeout, counted while the leader itself hears a majority, and a majority of voters that
+//! do not hear the node either and refuse it a lease.
+
+use super::promised::Lead;
+use super::*;
+use crate::presence::vocab::{Lapse, Question};
+
+/// A node that other voters hear and the leader does not can take no commands. This long after
+/// the loss timeout it is declared lost without their agreement.
+const UNREACHABLE_MS: u64 = 15_000;
+
+/// A [`Lapse`] stays valid for this long: more than the time between two views.
+const LAPSE_VALID_MS: u64 = 250;
+
+fn is_lost(state: PeerState) -> bool {
+    matches!(state, PeerState::Lost { .. } | PeerState::Expired)
+}
+
+fn is_silent(state: PeerState) -> bool {
+    !matches!(state, PeerState::Alive { .. })
+}
+
+impl Machine {
+    /// The leader's part of a heartbeat: silent nodes to refuse, and fenced incarnations.
+    pub(super) fn accusations(&self) -> Question {
+        let Some(lead) = self.promised.lead.as_ref().filter(|lead| lead.majority) else {
+            return Question::default();
+        };
+        let doubted = lead.doubted.iter().map(|(id, ms)| (*id, *ms));
+        let (doubts, suspects): (Vec<_>, Vec<_>) = doubted.partition(|(_, ms)| *ms == 0);
+        let ears = self.promised.ears.iter();
+        Question {
+            doubts: doubts.into_iter().map(|(id, _)| id).collect(),
+            suspects,
+            dead: ears
+                .filter_map(|(id, ear)| Some((*id, ear.dead?)))
+                .collect(),
+            ..Question::default()
+        }
+    }
+
+    /// Judges all peers while this node leads.
+    pub(super) fn lead(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+        if self.leader != Some(self.me) {
+            self.promised.lead = None;
+            return;
+        }
+        let mut lead = self.promised.lead.take().unwrap_or_else(|| Lead {
+            since: now,
+            ..Lead::default()
+        });
+        let votes = |id: &NodeId| self.voters.iter().any(|set| set.contains(id));
+        lead.followed.retain(|id, _| votes(id));
+        let moment = majority_moment(&self.voters, &lead.followed, self.me, now);
+        // Nodes send heartbeats to voters only, so a leader that has lost its vote hears nobody.
+        let majority =
+            votes(&self.me) && moment.is_some_and(|moment| moment.plus(self.timing.lease_ms) > now);
+        if majority != lead.majority {
+            lead.majority = majority;
+            effects.push(Effect::Majority(majority));
+        }
+        if majority {
+            self.judge(now, &mut lead, effects);
+        }
+        self.promised.lead = Some(lead);
+    }
+
+    fn judge(&mut self, now: Mono, lead: &mut Lead, effects: &mut Vec<Effect>) {
+        lead.told.retain(|id, _| self.members.contains(id));
+        lead.pledges.retain(|id, _| self.members.contains(id));
+        lead.doubted.retain(|id, _| self.members.contains(id));
+        lead.startups.retain(|id, _| self.members.contains(id));
+        for &id in &self.members {
+            let known = lead.told.get(&id).copied();
+            let (state, pledge, startup) = if id == self.me {
+                let incarnation = self.incarnation;
+                let state = match now < self.lets_go_until {
+                    true => known,
+                    false => Some(PeerState::Alive { incarnation }),
+                };
+                (state, self.pledge, self.startup)
+            } else {
+                let verdict = self.judge_peer(now, id, lead);
+                match self.refusal_wanted(now, id, verdict, lead) {
+                    Some(ms) if lead.doubted.insert(id, ms) != Some(ms) => self.ask_at = now,
+                    Some(_) => {}
+                    None => drop(lead.doubted.remove(&id)),
+                }
+                let ear = self.promised.ears.get(&id);
+                let word = ear.and_then(|ear| ear.said).unwrap_or_default().0;
+                (
+                    self.confirmed(now, id, verdict, known),
+                    word.pledge,
+                    word.startup,
+                )
+            };
+            if let Some(state) = state.filter(|state| known != Some(*state)) {
+                if !is_silent(state) {
+                    lead.powered_off.remove(&id);
+                    if lead.startups.insert(id, startup).unwrap_or_default() != startup {
+                        effects.push(Effect::Startup(id, startup));
+                    }
+                }
+                lead.told.insert(id, state);
+                effects.push(Effect::Peer(id, state));
+            }
+            if let Some(pledge) = pledge.filter(|pledge| lead.pledges.get(&id) != Some(pledge)) {
+                lead.pledges.insert(id, pledge);
+                effects.push(Effect::Pledged(id, pledge));
+            }
+        }
+    }
+
+    /// Whatever follows from a loss relies on the node getting no new lease, so a majority has to refuse it first.
+    fn confirmed(
+        &self,
+        now: Mono,
+        id: NodeId,
+        verdict: Option<PeerState>,
+        known: Option<PeerState>,
+    ) -> Option<PeerState> {
+        let is_refused = || known.is_some_and(is_lost) || self.free_from(now, id).is_some();
+        match verdict {
+            Some(PeerState::Lost { heard }) if !is_refused() => match self.loss_ms {
+                0 => known,
+                _ => Some(PeerState::Suspect { heard }),
+            },
+            verdict => verdict,
+        }
+    }
+
+    /// Whether the voters are to refuse a node, and how long it must have been silent to them.
+    fn refusal_wanted(
+        &self,
+        now: Mono,
+        id: NodeId,
+        verdict: Option<PeerState>,
+        lead: &Lead,
+    ) -> Option<u64> {
+        // Heartbeats do not reach all voters at the same moment.
+        let agreed = |ms: u64| ms.saturating_sub(2 * self.timing.renew_ms).max(1);
+        match verdict? {
+            PeerState::Alive { .. } => None,
+            PeerState::Suspect { .. } => {
+                let lapsed = self
+                    .short_lease_lapses(id, lead)
+                    .is_some_and(|at| at <= now);
+                lapsed.then(|| agreed(self.timing.lease_ms))
+            }
+            PeerState::Lost { .. } | PeerState::Expired => {
+                let is_settled = self.loss_ms == 0
+                    || lead.told.get(&id).copied().is_some_and(is_lost)
+                    || lead.powered_off.contains(&id)
+                    || now > self.lost_at(id, lead).plus(UNREACHABLE_MS);
+                Some(if is_settled {
+                    0
+                } else {
+                    agreed(self.loss_timeout(id))
+                })
+            }
+        }
+    }
+
+    /// When a node that holds addresses under the short lease has been silent for its length.
+    fn short_lease_lapses(&self, id: NodeId, lead: &Lead) -> Option<Mono> {
+        let heard = self.promised.heard(id, lead.since);
+        let holds = self.promised.short_leases.contains(&id);
+        holds.then(|| heard.plus(self.timing.lease_ms))
+    }
+
+    /// The leader's own opinion of a peer.
+    fn judge_peer(&self, now: Mono, id: NodeId, lead: &Lead) -> Option<PeerState> {
+        let known = lead.told.get(&id).copied();
+        let ear = self.promised.ears.get(&id);
+        let life = ear.and_then(|ear| ear.heard);
+        let patience = self.patience_with(id);
+        if let Some((heard, incarnation)) = life
+            && (now.since(heard) <= patience || seeded(Bug::NeverSuspect))
+        {
+            // The previous leader may be frozen and resume its transition. So nothing is planned
+            // before all nodes know of this term or have had the time to fall silent.
+            let term = ear.map(|ear| ear.term);
+            let knows = term >= Some(self.term) || now.since(lead.since) > patience;
+            let is_known = matches!(known, Some(PeerState::Alive { .. }));
+            return match knows || is_known {
+                true => Some(PeerState::Alive { incarnation }),
+                false => known,
+            };
+        }
+        if !known.is_some_and(is_silent) && now <= self.suspect_at(id, lead) {
+            return known;
+        }
+        let heard = life.is_some();
+        let lost = known.is_some_and(is_lost)
+            || lead.powered_off.contains(&id)
+            || now > self.lost_at(id, lead);
+        if !lost {
+            return Some(PeerState::Suspect { heard });
+        }
+        let stopped = self.stopped_by(now, id).is_some_and(|at| now > at);
+        Some(match stopped || known == Some(PeerState::Expired) {
+            true => PeerState::Expired,
+            false => PeerState::Lost { heard },
+        })
+    }
+
+    /// Silence counts from the last heartbeat, or from when this node could last not have heard one.
+    fn silent_since(&self, id: NodeId, lead: &Lead) -> Mono {
+        let heard = self.promised.heard(id, lead.since);
+        heard.max(self.promised.deaf_until)
+    }
+
+    fn suspect_at(&self, id: NodeId, lead: &Lead) -> Mono {
+        let since = self.silent_since(id, lead).max(self.promised.slept_until);
+        since.plus(self.patience_with(id))
+    }
+
+    fn lost_at(&self, id: NodeId, lead: &Lead) -> Mono {
+        let lost = self.silent_since(id, lead).plus(self.loss_timeout(id));
+        lost.max(self.suspect_at(id, lead))
+    }
+
+    /// The longer of this node's loss timeout and the peer's, which may have a slower profile.
+    fn loss_timeout(&self, id: NodeId) -> u64 {
+        if self.loss_ms == 0 || seeded(Bug::SuspectIsLost) {
+            return 0;
+        }
+        let said = self.promised.ears.get(&id).and_then(|ear| ear.said);
+        self.loss_ms.max(said.map_or(0, |(word, _)| word.loss_ms))
+    }
+
+    /// Silence after which a node is suspected. A daemon that ended on a machine that is up gets the time of a restart.
+    fn patience_with(&self, id: NodeId) -> u64 {
+        let ear = self.promised.ears.get(&id);
+        let suspect_ms = ear.map_or(0, |ear| ear.suspect_ms(&self.timing));
+        suspect_ms.max(patience(&self.timing, &self.hung_up, id))
+    }
+
+    /// Nodes that this voter has heard before and does not hear now.
+    pub(super) fn unheard(&self, now: Mono) -> Vec<NodeId> {
+        let is_unheard = |id: &NodeId| {
+            let heard = self.promised.ears.get(id).and_then(|ear| ear.heard);
+            heard.is_some_and(|(at, _)| now.since(at) > self.patience_with(*id))
+        };
+        self.members.iter().copied().filter(is_unheard).collect()
+    }
+
+    fn rolls(&self) -> (Roll, Roll) {
+        (self.promised.roll, self.promised.newest_roll())
+    }
+
+    fn free_from(&self, now: Mono, id: NodeId) -> Option<Mono> {
+        let judge = &self.promised.judge;
+        judge.free_from(now, id, &self.voters, self.rolls())
+    }
+
+    /// Proofs for the nodes that a majority refuses.
+    pub(super) fn lapses(&self, now: Mono) -> Vec<Lapse> {
+        let valid_until = now.plus(LAPSE_VALID_MS);
+        let lapse = |&node: &NodeId| {
+            let said = self.promised.ears.get(&node).and_then(|ear| ear.said);
+            let drift_ms = said.map_or(0, |(word, _)| word.drift_ms);
+            let drifted = |at: Mono| at.plus(drift_ms.max(self.timing.drift_ms));
+            let renewals = &self.promised.renewals;
+            let renewed = renewals.free_from(valid_until, node, &self.voters, self.rolls());
+            Lapse {
+                node,
+                unrenewed_since: renewed.map(drifted),
+                expires: self.free_from(valid_until, node).map(drifted),
+                valid_until,
+            }
+        };
+        let lead = self.promised.lead.iter().filter(|lead| lead.majority);
+        lead.flat_map(|lead| lead.doubted.keys())
+            .map(lapse)
+            .collect()
+    }
+
+    /// When the last lease of each other node ends. That is certain for one that a majority refuses. For the others this
+    /// voter's own promise tells it: all voters answered the same heartbeats, and hear of a refusal in time.
+    pub(super) fn lease_ends(&self, now: Mono) -> Vec<(NodeId, Mono)> {
+        if !self.promises {
+            return Vec::new();
+        }
+        let others = self.members.iter().filter(|id| **id != self.me);
+        let end = |id: NodeId| {
+            let promised = self.promised.voter.promised_until(id);
+            let unheard = promised.max(now).plus(self.timing.suspect_ms);
+            self.free_from(now, id).unwrap_or(unheard)
+        };
+        others.map(|id| (*id, end(*id))).collect()
+    }
+
+    /// When a node that a majority refuses is past its lease and its stop deadline.
+    fn stopped_by(&self, now: Mono, id: NodeId) -> Option<Mono> {
+        let free = self.free_from(now, id)?;
+        let Some(ear) = self.promised.ears.get(&id) else {
+            return Some(free.plus(self.timing.drift_ms + self.timing.stop_deadline_ms));
+        };
+        let stopped = free.plus(ear.stops_after(&self.timing));
+        Some(stopped.max(ear.gives_up_at(&self.timing)))
+    }
+
+    /// When time alone changes this leader's opinion of a peer.
+    pub(super) fn next_judgement(&self, now: Mono) -> Mono {
+        let never = Mono(u64::MAX);
+        let Some(lead) = self.promised.lead.as_ref().filter(|lead| lead.majority) else {
+            return never;
+        };
+        let others = self.members.iter().filter(|id| **id != self.me);
+        let due = others.filter_map(|&id| match lead.told.get(&id) {
+            Some(PeerState::Expired) => None,
+            Some(PeerState::Lost { .. }) => Some(self.stopped_by(now, id)?.plus(1)),
+            Some(PeerState::Suspect { .. }) => {
+                let lost = self.lost_at(id, lead).plus(1);
+                let moments = self.short_lease_lapses(id, lead).into_iter().chain([lost]);
+                moments.filter(|at| *at > now).min()
+            }
+            // It is to be refused first, and the voters' answers wake this node.
+            Some(PeerState::Alive { .. }) | None if lead.doubted.contains_key(&id) => None,
+            Some(PeerState::Alive { .. }) | None => Some(self.suspect_at(id, lead).plus(1)),
+        });
+        due.min().unwrap_or(never)
+    }
+}

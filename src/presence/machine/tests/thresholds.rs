@@ -1,0 +1,151 @@
+//! Suspicion and loss, with the default loss timeout.
+
+use super::*;
+
+const LOSS_MS: u64 = 5_000;
+
+/// Three nodes that have run for long; node 1 leads.
+fn settled() -> World {
+    let mut w = World::new(3);
+    for id in 1..=3 {
+        w.step(id, Event::Level(3));
+        w.step(id, Event::LossTimeout(LOSS_MS));
+    }
+    w.elect(1, 1, &[1, 2, 3]);
+    w.run(12_000);
+    w.log.clear();
+    w
+}
+
+fn is_suspect(state: &PeerState) -> bool {
+    matches!(state, PeerState::Suspect { .. })
+}
+
+#[test]
+fn a_short_interruption_of_one_node_or_all_loses_no_node_and_no_lease() {
+    for ms in [400, 450, 600, 1_200, 4_000, 4_700] {
+        for nodes in [&[2][..], &[1], &[1, 2, 3]] {
+            let mut w = settled();
+            nodes.iter().for_each(|id| w.isolate(*id));
+            w.run(ms);
+            w.cut.clear();
+            w.run(2 * LOSS_MS);
+            for id in 1..=3 {
+                assert_eq!(
+                    (w.declared_lost(1, id), w.lost(id)),
+                    (None, None),
+                    "{ms} ms of {nodes:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_silent_node_is_suspected_then_lost_then_past_its_lease() {
+    for is_deaf in [false, true] {
+        let mut w = settled();
+        let cut = w.now;
+        match is_deaf {
+            true => drop(w.deaf.insert(2)),
+            false => w.isolate(2),
+        }
+        w.run(3 * LOSS_MS);
+        let suspected = w.told(1, 2, is_suspect).expect("suspected").since(cut);
+        let lost = w.declared_lost(1, 2).expect("lost").since(cut);
+        let expired = w.expired(1, 2).expect("expired");
+        assert!(
+            suspected < 1_200 && (LOSS_MS - T.renew_ms..6_000).contains(&lost),
+            "{suspected} {lost}"
+        );
+        assert!(w.lost(2).expect("its lease ended").plus(T.stop_deadline_ms) < expired);
+        assert!(expired.since(cut) < 7_000);
+    }
+}
+
+#[test]
+fn after_a_long_blackout_nobody_is_blamed() {
+    let mut w = settled();
+    (1..=3).for_each(|id| w.isolate(id));
+    w.run(30_000);
+    w.cut.clear();
+    w.isolate(3);
+    w.run(3_000);
+    w.cut.clear();
+    w.run(2 * LOSS_MS);
+    assert_eq!((w.declared_lost(1, 2), w.declared_lost(1, 3)), (None, None));
+}
+
+#[test]
+fn a_node_that_other_voters_hear_is_lost_only_after_a_long_time() {
+    let mut w = settled();
+    w.cut.insert((1, 2));
+    w.run(3 * LOSS_MS);
+    assert!(w.told(1, 2, is_suspect).is_some());
+    assert_eq!((w.declared_lost(1, 2), w.lost(2)), (None, None));
+    w.run(3 * LOSS_MS);
+    assert!(w.declared_lost(1, 2).is_some(), "it can take no commands");
+}
+
+#[test]
+fn a_power_report_shortens_the_wait_only_for_a_suspected_node() {
+    let mut w = settled();
+    w.step(1, Event::PoweredOff(NodeId(2)));
+    w.isolate(2);
+    w.run(1_000);
+    assert_eq!(w.declared_lost(1, 2), None);
+    w.step(1, Event::PoweredOff(NodeId(2)));
+    w.run(20);
+    assert!(w.declared_lost(1, 2).is_some());
+}
+
+#[test]
+fn the_leader_proves_the_end_of_a_short_lease_only_after_the_node_has_seen_it() {
+    let mut w = settled();
+    w.step(1, Event::ShortLeases([NodeId(2)].into()));
+    w.isolate(2);
+    w.run(1_500);
+    let is_lapse =
+        |(_, id, effect): &&(Mono, u32, Effect)| *id == 2 && *effect == Effect::ShortLeaseLapsed;
+    let (seen, ..) = w.log.iter().find(is_lapse).expect("the node noticed");
+    let proof = w.nodes[0].view(w.now).lapses[0];
+    let proven = proof
+        .unrenewed_since
+        .expect("a majority refuses")
+        .plus(T.lease_ms);
+    assert!(*seen < proven && proven < w.now, "{seen:?} {proven:?}");
+    w.cut.clear();
+    w.run(2 * LOSS_MS);
+    assert_eq!((w.declared_lost(1, 2), w.lost(2)), (None, None));
+}
+
+#[test]
+fn a_node_whose_log_is_stalled_learns_the_voters_from_lease_replies() {
+    let mut w = settled();
+    let roll = Roll { term: 1, index: 9 };
+    for id in [1, 3] {
+        w.step(id, Event::RollSeen(roll));
+        w.step(id, Event::Roll(roll));
+    }
+    w.run(6 * LOSS_MS);
+    assert_eq!(w.lost(2), None);
+}
+
+#[test]
+fn a_leader_without_a_vote_judges_nobody() {
+    let mut w = settled();
+    for id in 1..=3 {
+        let event = Event::Leadership {
+            term: Term(1),
+            leader: Some(NodeId(1)),
+            voters: vec![[2, 3].map(NodeId).into()],
+            members: [1, 2, 3].map(NodeId).into(),
+        };
+        w.step(id, event);
+    }
+    w.run(6 * LOSS_MS);
+    assert_eq!(
+        (w.told(1, 2, is_suspect), w.declared_lost(1, 2)),
+        (None, None)
+    );
+}
