@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use super::datagrams::{self, Accepted, Client, Secret};
 use super::forms::{Answered, Asked, receive, send};
 use super::shell::Tls;
 use super::vocab::Event;
@@ -31,6 +32,7 @@ thread_local! {
 
 /// Answers a node, over every path that it has opened.
 pub(super) fn answer(to: NodeId, answer: &Answered) {
+    datagrams::answer(to, answer);
     ASKERS.with_borrow(|askers| {
         for asker in askers.get(&to).into_iter().flatten() {
             // A path that is stuck misses this answer: the next one says the same.
@@ -105,7 +107,9 @@ impl Entrances {
                     tracing::info!("listening for leases on {address} now");
                 }
                 let accepting = accept(listener, self.tls.clone(), self.events.clone());
-                let task = tokio::task::spawn_local(accepting);
+                let receiving = datagrams::serve(address, self.tls.clone(), self.events.clone());
+                let task =
+                    tokio::task::spawn_local(futures_util::future::join(accepting, receiving));
                 self.open.insert(address, task.abort_handle());
             }
             Err(e) => {
@@ -163,6 +167,8 @@ async fn serve(
     let unbelieved = || std::io::Error::other("the certificate names no node, or is an old one");
     let mut revision = (tls.revision)();
     let node = (tls.peer_of)(&certificate).ok_or_else(unbelieved)?;
+    let secret = Secret::export(stream.get_ref().1);
+    let session = secret.map(|secret| Accepted::new(&secret, node, &certificate, revision));
     let (mut read, mut write) = tokio::io::split(stream);
     let (answers_in, mut answers) = mpsc::channel::<Answered>(8);
     let mine = answers_in.clone();
@@ -197,6 +203,9 @@ async fn serve(
         result = reading => result,
         result = writing => result,
     };
+    if let Some(session) = session {
+        session.expire();
+    }
     if result.as_ref().is_err_and(is_hang_up) {
         let _ = events.send(Event::HungUp(node)).await;
     }
@@ -208,6 +217,12 @@ async fn serve(
     result
 }
 
+/// The way to one address of a node.
+pub(super) struct Link {
+    pub(super) stream: mpsc::Sender<Asked>,
+    pub(super) datagrams: Client,
+}
+
 /// Keeps a connection to one address of a node while there is something to ask it.
 pub(super) fn link(
     to: NodeId,
@@ -215,8 +230,13 @@ pub(super) fn link(
     tls: Tls,
     patience: Duration,
     events: mpsc::Sender<Event>,
-) -> mpsc::Sender<Asked> {
+) -> Link {
     let (questions_in, mut questions) = mpsc::channel::<Asked>(2);
+    let link = Link {
+        stream: questions_in,
+        datagrams: Client::default(),
+    };
+    let datagrams = link.datagrams.clone();
     tokio::task::spawn_local(async move {
         while let Some(mut question) = questions.recv().await {
             let connected = tokio::time::timeout(patience, connect(address, &tls)).await;
@@ -228,6 +248,13 @@ pub(super) fn link(
                 }
                 Err(_) => continue,
             };
+            if let Some(secret) = Secret::export(stream.get_ref().1)
+                && let Err(e) = datagrams
+                    .connect(&secret, (to, address), events.clone())
+                    .await
+            {
+                tracing::debug!("no heartbeat datagrams to node {to} at {address}: {e}");
+            }
             let (mut read, mut write) = tokio::io::split(stream);
             let events = events.clone();
             let reader = tokio::task::spawn_local(async move {
@@ -258,7 +285,7 @@ pub(super) fn link(
             reader.abort();
         }
     });
-    questions_in
+    link
 }
 
 /// The other end was closed by its kernel. A machine without power, or behind a cut cable, says nothing.

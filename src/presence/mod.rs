@@ -3,6 +3,7 @@
 //! Leaves: `Effect::LeaseHeld` and `LeaseLost` for this node; on the leader what it knows of each peer.
 //! May touch: nothing in the machine; `shell` owns a thread, and `links` listeners and connections of its own.
 
+mod datagrams;
 mod forms;
 mod knock;
 mod links;

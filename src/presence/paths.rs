@@ -54,7 +54,7 @@ pub(super) struct Paths {
     patience: Duration,
     events: mpsc::Sender<Event>,
     /// By address, by the certificate with which they were made, and by lane.
-    links: BTreeMap<(NodeId, SocketAddr, u64, Lane), mpsc::Sender<Asked>>,
+    links: BTreeMap<(NodeId, SocketAddr, u64, Lane), links::Link>,
     lanes: BTreeMap<NodeId, Lanes>,
     round: u64,
     /// When the newest certificate came.
@@ -91,20 +91,25 @@ impl Paths {
             let fits = *node != to || known.contains(address);
             fits && (*made == round || overlap)
         });
-        for lane in self.lanes.entry(to).or_default().of_next_question() {
+        let lanes = self.lanes.entry(to).or_default();
+        let is_unanswered = lanes.waiting;
+        for lane in lanes.of_next_question() {
             for address in &known {
                 let link = self.links.entry((to, *address, round, *lane));
                 let link = link.or_insert_with(|| {
                     let (tls, events) = (self.tls.clone(), self.events.clone());
                     links::link(to, *address, tls, self.patience, events)
                 });
+                if is_unanswered {
+                    link.datagrams.send(asked);
+                }
                 // A link that is stuck drops questions: the next one says the same.
-                let _ = link.try_send(asked.clone());
+                let _ = link.stream.try_send(asked.clone());
             }
         }
         for ((node, _, made, _), link) in &self.links {
             if *node == to && *made != round {
-                let _ = link.try_send(asked.clone());
+                let _ = link.stream.try_send(asked.clone());
             }
         }
     }

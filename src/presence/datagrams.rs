@@ -1,0 +1,281 @@
+//! Heartbeats as UDP datagrams. After an interruption TCP waits for its retransmission timer or
+//! for a new handshake; a datagram gets through at once. One is sent, beside the copies over TCP,
+//! whenever the previous heartbeat is unanswered. Where UDP is blocked, TCP alone works.
+//!
+//! The keys are exported from a TLS connection between the same two nodes, and outlive it for a
+//! while. A datagram is the session id, a counter, and the message sealed with ChaCha20-Poly1305.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::rc::Rc;
+use std::time::Duration;
+
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
+use tokio::net::UdpSocket;
+use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
+
+use super::forms::{Answered, Asked, Form};
+use super::shell::Tls;
+use super::vocab::Event;
+use crate::terms::NodeId;
+
+/// A session outlives its connection by more than the longest lease.
+const LINGER: Duration = Duration::from_secs(30);
+/// Longer messages go over TCP only, so that no datagram is fragmented.
+const LONGEST: usize = 1_200;
+const LABEL: &[u8] = b"EXPORTER-systole-heartbeat";
+
+type SessionId = [u8; 8];
+
+/// The session id, the key of the asking node, and the key of the voter.
+pub(super) struct Secret([u8; 72]);
+
+impl Secret {
+    pub(super) fn export<T>(connection: &rustls::ConnectionCommon<T>) -> Option<Self> {
+        connection
+            .export_keying_material([0; 72], LABEL, None)
+            .ok()
+            .map(Self)
+    }
+}
+
+/// One end of a session.
+struct Cipher {
+    id: SessionId,
+    sealing: LessSafeKey,
+    opening: LessSafeKey,
+    sent: u64,
+    received: u64,
+}
+
+fn nonce(counter: u64) -> Nonce {
+    let mut bytes = [0; 12];
+    bytes[4..].copy_from_slice(&counter.to_be_bytes());
+    Nonce::assume_unique_for_key(bytes)
+}
+
+impl Cipher {
+    /// The ends of the asking node and of the voter.
+    fn pair(Secret(secret): &Secret) -> (Self, Self) {
+        let key = |at: usize| {
+            let key = UnboundKey::new(&CHACHA20_POLY1305, &secret[at..at + 32]);
+            LessSafeKey::new(key.expect("the key has 32 bytes"))
+        };
+        let end = |sealing, opening| Self {
+            id: std::array::from_fn(|at| secret[at]),
+            sealing: key(sealing),
+            opening: key(opening),
+            sent: 0,
+            received: 0,
+        };
+        (end(8, 40), end(40, 8))
+    }
+
+    fn seal(&mut self, message: &impl Form) -> Option<Vec<u8>> {
+        let (_, mut body) = message
+            .write()
+            .ok()
+            .filter(|(_, body)| body.len() <= LONGEST)?;
+        self.sent += 1;
+        let sealed =
+            self.sealing
+                .seal_in_place_append_tag(nonce(self.sent), Aad::empty(), &mut body);
+        sealed.ok()?;
+        Some([&self.id[..], &self.sent.to_be_bytes(), &body].concat())
+    }
+
+    /// None for a datagram that is forged, damaged, replayed or overtaken.
+    fn open<T: Form>(&mut self, datagram: &mut [u8]) -> Option<T> {
+        let (id, rest) = datagram.split_first_chunk_mut::<8>()?;
+        let (counter, body) = rest.split_first_chunk_mut::<8>()?;
+        let counter = u64::from_be_bytes(*counter);
+        if *id != self.id || counter <= self.received {
+            return None;
+        }
+        let body = self
+            .opening
+            .open_in_place(nonce(counter), Aad::empty(), body)
+            .ok()?;
+        self.received = counter;
+        T::read_numbered(body).ok()
+    }
+}
+
+/// The voter's end.
+struct Session {
+    node: NodeId,
+    certificate: Vec<u8>,
+    /// The revision of the keyring at which the certificate was last accepted.
+    revision: u64,
+    cipher: Cipher,
+    /// Where the next answer goes.
+    asked_from: Option<(Rc<UdpSocket>, SocketAddr)>,
+}
+
+thread_local! {
+    static SESSIONS: RefCell<BTreeMap<SessionId, Session>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+/// Keeps a voter's session until some time after it is dropped.
+pub(super) struct Accepted(SessionId);
+
+impl Accepted {
+    pub(super) fn new(secret: &Secret, node: NodeId, certificate: &[u8], revision: u64) -> Self {
+        let (_, cipher) = Cipher::pair(secret);
+        let id = cipher.id;
+        let session = Session {
+            node,
+            certificate: certificate.to_vec(),
+            revision,
+            cipher,
+            asked_from: None,
+        };
+        SESSIONS.with_borrow_mut(|sessions| sessions.insert(id, session));
+        Self(id)
+    }
+
+    /// Ends the session after [`LINGER`].
+    pub(super) fn expire(self) {
+        tokio::task::spawn_local(async move {
+            tokio::time::sleep(LINGER).await;
+            SESSIONS.with_borrow_mut(|sessions| sessions.remove(&self.0));
+        });
+    }
+}
+
+/// Receives heartbeats at one address.
+pub(super) async fn serve(address: SocketAddr, tls: Tls, events: mpsc::Sender<Event>) {
+    let socket = match UdpSocket::bind(address).await {
+        Ok(socket) => Rc::new(socket),
+        Err(e) => {
+            return tracing::warn!(
+                "heartbeats arrive over TCP only: failed to bind UDP {address}: {e}"
+            );
+        }
+    };
+    let mut buffer = [0; LONGEST + 32];
+    loop {
+        let Ok((length, from)) = socket.recv_from(&mut buffer).await else {
+            continue;
+        };
+        let asked = SESSIONS.with_borrow_mut(|sessions| {
+            let session = sessions.get_mut(buffer[..length].first_chunk()?)?;
+            let asked: Asked = session.cipher.open(&mut buffer[..length])?;
+            let revision = (tls.revision)();
+            if session.revision != revision {
+                (tls.peer_of)(&session.certificate)?;
+                session.revision = revision;
+            }
+            session.asked_from = Some((Rc::clone(&socket), from));
+            Some(asked).filter(|asked| asked.node() == session.node)
+        });
+        if let Some(asked) = asked
+            && events.send(asked.event()).await.is_err()
+        {
+            return;
+        }
+    }
+}
+
+/// Answers a node wherever it has asked by datagram.
+pub(super) fn answer(to: NodeId, answer: &Answered) {
+    SESSIONS.with_borrow_mut(|sessions| {
+        for session in sessions.values_mut().filter(|session| session.node == to) {
+            if let Some((socket, address)) = session.asked_from.take()
+                && let Some(datagram) = session.cipher.seal(answer)
+            {
+                let _ = socket.try_send_to(&datagram, address);
+            }
+        }
+    });
+}
+
+/// The asking node's end, for one connection. Each new connection replaces the session.
+#[derive(Clone, Default)]
+pub(super) struct Client(Rc<RefCell<Option<Connected>>>);
+
+struct Connected {
+    socket: Rc<UdpSocket>,
+    cipher: Rc<RefCell<Cipher>>,
+    reader: AbortHandle,
+}
+
+impl Drop for Connected {
+    fn drop(&mut self) {
+        self.reader.abort();
+    }
+}
+
+impl Client {
+    pub(super) async fn connect(
+        &self,
+        secret: &Secret,
+        (to, address): (NodeId, SocketAddr),
+        events: mpsc::Sender<Event>,
+    ) -> std::io::Result<()> {
+        let any = match address {
+            SocketAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
+            SocketAddr::V6(_) => SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)),
+        };
+        let socket = Rc::new(UdpSocket::bind(any).await?);
+        socket.connect(address).await?;
+        let cipher = Rc::new(RefCell::new(Cipher::pair(secret).0));
+        let (from, opener) = (Rc::clone(&socket), Rc::clone(&cipher));
+        let reader = tokio::task::spawn_local(async move {
+            let mut buffer = [0; LONGEST + 32];
+            loop {
+                // An error is the ICMP reply to an earlier datagram.
+                let length = from.recv(&mut buffer).await.unwrap_or(0);
+                let answer: Option<Answered> = opener.borrow_mut().open(&mut buffer[..length]);
+                if let Some(answer) = answer
+                    && events.send(answer.event(to)).await.is_err()
+                {
+                    return;
+                }
+            }
+        });
+        self.0.replace(Some(Connected {
+            socket,
+            cipher,
+            reader: reader.abort_handle(),
+        }));
+        Ok(())
+    }
+
+    /// Sends a heartbeat, if there is a session. Those of cluster level 1 go over TCP only.
+    pub(super) fn send(&self, asked: &Asked) {
+        if let (Some(connected), Asked::Question(_)) = (&*self.0.borrow(), asked)
+            && let Some(datagram) = connected.cipher.borrow_mut().seal(asked)
+        {
+            let _ = connected.socket.try_send(&datagram);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::presence::Question;
+
+    #[test]
+    fn only_a_fresh_intact_datagram_of_the_other_end_opens() {
+        let secret = Secret(std::array::from_fn(|at| at as u8));
+        let (mut node, mut voter) = Cipher::pair(&secret);
+        let asked = Asked::Question(Question {
+            number: 7,
+            ..Question::default()
+        });
+        let datagram = node.seal(&asked).expect("it is short");
+        for at in 0..datagram.len() {
+            let mut damaged = datagram.clone();
+            damaged[at] ^= 1;
+            assert_eq!(voter.open::<Asked>(&mut damaged), None, "byte {at}");
+            assert_eq!(voter.open::<Asked>(&mut datagram.clone()[..at]), None);
+        }
+        assert_eq!(node.open::<Asked>(&mut datagram.clone()), None, "reflected");
+        assert_eq!(voter.open(&mut datagram.clone()), Some(asked));
+        assert_eq!(voter.open::<Asked>(&mut datagram.clone()), None, "replayed");
+    }
+}
