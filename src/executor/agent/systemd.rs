@@ -137,8 +137,8 @@ async fn act(place: &Place, call: &Invocation, unit: &str) -> zbus::Result<Outco
     let manager = ManagerProxy::new(&bus).await?;
     match &call.task {
         Verb::Start => {
-            if !exists(&bus, &manager, unit).await? {
-                return Ok(missing(unit));
+            if let Some(error) = load_error(&self::unit(&bus, &manager, unit).await?, unit).await? {
+                return Ok(error);
             }
             control(place, &manager, unit).await?;
             let outcome = tokio::select! {
@@ -153,12 +153,15 @@ async fn act(place: &Place, call: &Invocation, unit: &str) -> zbus::Result<Outco
             Ok(outcome)
         }
         Verb::Stop => {
-            // What does not exist does not run.
-            if !exists(&bus, &manager, unit).await? {
-                return Ok(Outcome::done(0));
-            }
             // The drop-in says that the unit stops after the cluster. While that is being stopped, too, one would wait for the other.
             release(place, &manager, unit).await?;
+            // A unit stays active when its file is broken or removed, and can still be stopped.
+            let proxy = self::unit(&bus, &manager, unit).await?;
+            if load_error(&proxy, unit).await?.is_some()
+                && Activity::of(&proxy.active_state().await?) == Activity::Ended
+            {
+                return Ok(Outcome::done(0));
+            }
             job(&manager, "stop", unit).await
         }
         Verb::Other(word) if **word == *KILL => {
@@ -210,11 +213,6 @@ fn unit_name(kind: &str) -> String {
     }
 }
 
-fn missing(unit: &str) -> Outcome {
-    let why = format!("unit {unit} does not exist: `systemctl cat {unit}` would show it");
-    Outcome::failed(ExecStatus::NotInstalled, OcfExit::NOT_INSTALLED, why)
-}
-
 /// systemd calls that a success.
 fn skipped(unit: &str) -> Outcome {
     let why = format!(
@@ -253,17 +251,18 @@ async fn unit<'a>(
     UnitProxy::builder(bus).path(path)?.build().await
 }
 
-/// systemd gives an object for any name; only its state tells whether there is a file behind it.
-async fn exists(
-    bus: &zbus::Connection,
-    manager: &ManagerProxy<'_>,
-    name: &str,
-) -> zbus::Result<bool> {
-    let state = unit(bus, manager, name).await?.load_state().await?;
-    Ok(!matches!(
-        state.as_str(),
-        "not-found" | "bad-setting" | "error"
-    ))
+/// The failure to report if the unit's file is missing or invalid. That says nothing about whether
+/// the unit is active.
+async fn load_error(unit: &UnitProxy<'_>, name: &str) -> zbus::Result<Option<Outcome>> {
+    let why = match unit.load_state().await?.as_str() {
+        "not-found" => format!("unit {name} does not exist: `systemctl cat {name}` would show it"),
+        state @ ("bad-setting" | "error") => {
+            format!("failed to load unit {name} ({state}): see `systemctl status {name}`")
+        }
+        _ => return Ok(None),
+    };
+    let error = Outcome::failed(ExecStatus::NotInstalled, OcfExit::NOT_INSTALLED, why);
+    Ok(Some(error))
 }
 
 /// Starts or stops, and waits for the end of the job.
@@ -318,9 +317,6 @@ async fn monitor(
 ) -> zbus::Result<Outcome> {
     // Gap: on its way for longer than this is only reported as timed out, not as pending before.
     let pause = Duration::from_millis(2_000.min(timeout_ms / 10).max(10));
-    if !exists(bus, manager, name).await? {
-        return Ok(missing(name));
-    }
     let unit = unit(bus, manager, name).await?;
     loop {
         let state = unit.active_state().await?;
@@ -328,10 +324,10 @@ async fn monitor(
             Activity::Runs => return Ok(Outcome::done(0)),
             Activity::OnItsWay => tokio::time::sleep(pause).await,
             Activity::Ended => {
-                return Ok(Outcome {
+                return Ok(load_error(&unit, name).await?.unwrap_or(Outcome {
                     reason: Some(state),
                     ..Outcome::done(OcfExit::NOT_RUNNING.0)
-                });
+                }));
             }
             Activity::Unknown => {
                 let why = format!(

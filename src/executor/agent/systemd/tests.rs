@@ -210,7 +210,9 @@ impl FakeUnit {
 
     #[zbus(property)]
     fn load_state(&self) -> &str {
-        if self.0.state(&self.1).is_some() {
+        if self.1 == "invalid.service" {
+            "bad-setting"
+        } else if self.0.state(&self.1).is_some() {
             "loaded"
         } else {
             "not-found"
@@ -389,6 +391,18 @@ async fn what_is_not_there() {
     let (status, rc, reason) = nowhere.run("web", "monitor").await;
     assert_eq!((status, rc), (ExecStatus::Error, 1));
     assert!(reason.contains("systemd does not answer"), "{reason}");
+}
+
+#[tokio::test]
+async fn an_active_unit_that_fails_to_load_is_monitored_and_stopped() {
+    let Some(lab) = Lab::new().await else { return };
+    lab.world.set("invalid.service", "active");
+    assert_eq!(lab.run("invalid", "monitor").await.1, 0);
+    assert_eq!(lab.run("invalid", "stop").await.1, 0);
+    let state = lab.world.state("invalid.service");
+    assert_eq!(state.as_deref(), Some("inactive"));
+    let (_, rc, reason) = lab.run("invalid", "monitor").await;
+    assert!(rc == 5 && reason.contains("bad-setting"), "{reason}");
 }
 
 #[test]
