@@ -18,7 +18,7 @@ pub struct Protection {
     pub by: &'static str,
     /// The same for people, with names and times.
     pub text: String,
-    /// How the loss of a node that is not there was proven.
+    /// How the current loss of the node was proven.
     pub proof: Option<String>,
 }
 
@@ -62,10 +62,24 @@ pub fn protections(cib: &Cib, facts: &Facts) -> Vec<Protection> {
                 node: name.to_owned(),
                 by,
                 text,
-                proof: get("proof").filter(|_| !node.online).map(str::to_owned),
+                proof: state
+                    .filter(|_| !node.online && !node.unclean)
+                    .and_then(current_proof)
+                    .map(str::to_owned),
             }
         })
         .collect()
+}
+
+/// The proof in an offline node's state, unless it is left over from an earlier loss.
+fn current_proof(state: &Element) -> Option<&str> {
+    let proof = state.get("proof")?;
+    let incarnation = state.get("incarnation");
+    let is_fenced = state.get("crm-debug-origin") == Some("fencing")
+        || incarnation == state.get("fenced-incarnation");
+    let lease_expired =
+        matches!(proof, "lease" | "watchdog") && state.get("expected") != Some("down");
+    (is_fenced || lease_expired).then_some(proof)
 }
 
 fn goes_on(facts: &Facts) -> bool {
@@ -197,6 +211,26 @@ mod tests {
         let facts = facts::read(cib.root(), &Input::at(1_700_000_000));
         let one = protections(&cib, &facts).remove(0);
         format!("{} {}", one.by, one.proof.unwrap_or_default())
+    }
+
+    #[test]
+    fn a_proof_is_shown_only_for_the_current_loss() {
+        let off = r#"<nvpair id="s" name="stonith-enabled" value="false"/>"#;
+        for (options, incarnation, expected, proof, shown) in [
+            ("", 1, "down", "h2", "nothing h2"),
+            // Fenced, rejoined, and then lost again or shut down.
+            ("", 2, "member", "h2", "nothing "),
+            ("", 2, "member", "watchdog", "nothing "),
+            ("", 2, "down", "h2", "nothing "),
+            (off, 2, "member", "lease", "lease lease"),
+            (off, 2, "down", "lease", "lease "),
+        ] {
+            let state = format!(
+                r#"in_ccm="0" crmd="0" join="down" fenced-incarnation="1"
+                incarnation="{incarnation}" expected="{expected}" proof="{proof}""#
+            );
+            assert_eq!(of(options, "", &state), shown, "{state}");
+        }
     }
 
     #[test]
