@@ -30,6 +30,8 @@ const LIST_GOOD_MS: u64 = 60_000;
 const METADATA_AGAIN_MS: (u64, u64) = (10_000, 160_000);
 /// A try that ends later than this part of its time is the last one.
 const RETRY_WITHIN_PERCENT: u64 = 70;
+/// First and longest pause before another try. It doubles with each failure.
+const RETRY_PAUSE_MS: (u64, u64) = (1_000, 8_000);
 /// How many cancellations are remembered for a [`PeerRun`] that they may have overtaken.
 const CANCELLATIONS_KEPT: usize = 64;
 
@@ -89,6 +91,8 @@ struct Job {
     timeout_ms: u64,
     not_before: Mono,
     tries_left: u32,
+    /// The latest pause between tries: its end, and its nominal length.
+    pause: Option<(Mono, u64)>,
     began: Option<Mono>,
     run: Option<RunId>,
     /// Whom the run under way is to end.
@@ -268,6 +272,7 @@ impl Jobs {
                 term: run.term,
             },
             not_before: now.mono.plus(delay),
+            pause: None,
             began: None,
             run: None,
             ends: None,
@@ -336,6 +341,7 @@ impl Jobs {
             timeout_ms,
             not_before: now.mono,
             tries_left,
+            pause: None,
             began: None,
             run: None,
             ends: None,
@@ -418,6 +424,13 @@ impl Jobs {
             && !matches!(job.kind, Kind::List)
         {
             let job = &mut self.jobs[at];
+            let pause_ms = job
+                .pause
+                .map_or(RETRY_PAUSE_MS.0, |(_, ms)| ms * 2)
+                .min(RETRY_PAUSE_MS.1);
+            // A short timeout must leave time for the try itself.
+            let longest_ms = (job.timeout_ms - used) / 4;
+            job.pause = Some((now.mono.plus(pause_ms.min(longest_ms)), pause_ms));
             job.tries_left -= 1;
             job.run = None;
             return;
@@ -630,7 +643,7 @@ impl Jobs {
         order.sort_by_key(|at| !matches!(self.jobs[*at].kind, Kind::Fence { .. }));
         for at in order {
             let job = &self.jobs[at];
-            if job.run.is_some() || job.not_before > now.mono {
+            if job.run.is_some() || job.ready_at() > now.mono {
                 continue;
             }
             let Some(known) = self.devices.get(&job.device) else {
@@ -728,12 +741,18 @@ impl Jobs {
         let waiting = self
             .jobs
             .iter()
-            .filter(|job| job.run.is_none() && job.not_before > now);
+            .filter(|job| job.run.is_none() && job.ready_at() > now);
         let reading = self.reading.values().filter_map(|reading| reading.again_at);
         let queries = self.queries.iter().filter(|query| query.helps_in_part());
         let queries = queries.map(|query| query.until);
-        let times = waiting.map(|job| job.not_before).chain(reading);
+        let times = waiting.map(Job::ready_at).chain(reading);
         times.chain(queries).min()
+    }
+}
+
+impl Job {
+    fn ready_at(&self) -> Mono {
+        self.pause.map_or(self.not_before, |(end, _)| end)
     }
 }
 

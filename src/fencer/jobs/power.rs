@@ -105,7 +105,7 @@ impl Jobs {
     fn is_needed_for_fencing(&self, now: Now, id: &RscId) -> bool {
         let fences = |job: &Job| matches!(job.kind, Kind::Fence { .. } | Kind::List | Kind::Status);
         let mut jobs = self.jobs.iter();
-        jobs.any(|job| job.device == *id && job.not_before <= now.mono && fences(job))
+        jobs.any(|job| job.device == *id && job.ready_at() <= now.mono && fences(job))
     }
 
     /// Must precede the start of jobs, so that a query is killed first.

@@ -1,5 +1,6 @@
 //! Several fencers on a wire that carries their messages at once, and agents that end as told.
 
+mod devices;
 mod takeover;
 
 use super::*;
@@ -154,6 +155,12 @@ impl Net {
         self.end_with(Ok(rc), "");
     }
 
+    /// The oldest run fails, and the pause before its retry passes.
+    fn fail_and_pause(&mut self) {
+        self.end(1);
+        self.at(self.ms + 1_000);
+    }
+
     fn end_with(&mut self, result: Result<i32, Failure>, output: &str) {
         let (node, run, _) = self.runs.remove(0);
         let event = Event::Ended {
@@ -254,11 +261,11 @@ fn failures_are_tried_again_and_then_elsewhere() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
     net.fence("h1", "h3", Action::Off);
-    net.end(1);
+    net.fail_and_pause();
     assert_eq!(net.log(), "h1: f off h3; h1: f off h3", "two tries");
     net.end(1);
     assert_eq!(net.log(), "h2: f off h3");
-    net.end(1);
+    net.fail_and_pause();
     net.end(1);
     assert_eq!(
         net.log(),
@@ -331,13 +338,13 @@ fn levels_and_a_reboot_of_two_supplies() {
         &["c", "a,b"],
     );
     net.fence("h1", "h2", Action::Reboot);
-    net.end(1);
+    net.fail_and_pause();
     net.end(1);
     assert_eq!(net.log(), "h1: c reboot h2; h1: c reboot h2; h1: a off h2");
     net.end(0);
     net.end(0);
     assert_eq!(net.log(), "h1: b off h2; h1: a on h2");
-    net.end(1);
+    net.fail_and_pause();
     net.end(1);
     assert_eq!(
         net.log(),
@@ -353,7 +360,7 @@ fn all_levels_fail() {
     let mut net = Net::new(&["h1", "h2"]);
     net.configure(&["h1"], &[("a", ALL)], &["a", "zz"]);
     net.fence("h1", "h2", Action::Off);
-    net.end(1);
+    net.fail_and_pause();
     net.end(1);
     let log = net.log();
     assert!(log.contains("failed: All topology levels failed"), "{log}");
@@ -474,7 +481,7 @@ fn a_device_is_not_tried_again_for_a_deposed_leader() {
     net.configure(&["h2"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
     net.fence("h1", "h3", Action::Off);
     assert_eq!(net.log(), "h2: f off h3");
-    net.end(1);
+    net.fail_and_pause();
     assert_eq!(
         net.log(),
         "h2: f off h3",
@@ -485,7 +492,7 @@ fn a_device_is_not_tried_again_for_a_deposed_leader() {
     net.fence("h1", "h3", Action::Off);
     assert_eq!(net.log(), "h2: f off h3");
     net.tell("h2", Event::TermSeen(Term(2)));
-    net.end(1);
+    net.fail_and_pause();
     let log = net.log();
     assert!(!log.contains("off h3"), "h3 may be back: {log}");
 }
@@ -546,6 +553,7 @@ fn an_order_on_a_disk_that_was_lost_meanwhile_proves_nothing() {
             output: String::new(),
         };
         net.tell(node.as_str(), ended);
+        net.at(net.ms + 1_000);
         assert_eq!(net.log(), format!("h1: {end}"), "{meanwhile:?}");
     }
 }

@@ -108,6 +108,18 @@ fn withdrawal_cancels_a_delayed_job_on_any_node() {
 }
 
 #[test]
+fn withdrawal_ends_the_pause_between_tries() {
+    let mut net = cluster();
+    net.configure(&["h2"], &[("f", ALL)], &[]);
+    net.fence_for_silence(Action::Off);
+    net.end(1);
+    net.log();
+    assert_eq!(net.withdraw(), CANCELLED);
+    net.at(5_000);
+    assert_eq!(net.log(), "");
+}
+
+#[test]
 fn withdrawal_ends_the_device_query() {
     let mut net = cluster();
     net.deaf.insert("h2".into());
