@@ -111,8 +111,13 @@ impl Machine {
                 self.jobs.deregister_by_hand(&device);
                 Reply::Done
             }
-            Question::Level(level) => {
-                self.unlevel(&level.target, level.index);
+            Question::Level(mut level) => {
+                // Entries with one index form one level; repeating a command adds nothing.
+                for known in &self.levels_by_hand {
+                    if known.target == level.target && known.index == level.index {
+                        level.devices.retain(|id| !known.devices.contains(id));
+                    }
+                }
                 self.levels_by_hand.push(level);
                 Reply::Done
             }
