@@ -579,18 +579,24 @@ impl Jobs {
         let (device, target) = (&known.device, query.query.target.as_str());
         let features = self.features_of(device);
         let yes = |yes| if yes { Verdict::Yes } else { Verdict::No };
-        let Some(check) = device.check(features) else {
+        let check = device.check(features);
+        if check == Some(Check::StaticList) && !device.names(target) {
+            return Verdict::No;
+        }
+        // The metadata determines the action, the host argument and who may run the device.
+        if !self.features.contains_key(&device.agent) {
+            return Verdict::Wait;
+        }
+        let Some(check) = check else {
             // Metadata that cannot be had: such an agent fences nobody.
-            let failed = self.features.contains_key(&device.agent);
-            return if failed { Verdict::No } else { Verdict::Wait };
+            return Verdict::No;
         };
         let status = || match query.status.get(id) {
             Some(able) => yes(*able),
             None => Verdict::Status,
         };
         match check {
-            Check::StaticList => yes(device.names(target)),
-            Check::None => Verdict::Yes,
+            Check::StaticList | Check::None => Verdict::Yes,
             Check::Status => status(),
             Check::DynamicList => {
                 let lists = |names: &[String]| yes(device.is_listed(target, names));

@@ -28,8 +28,23 @@ pub const WATCHDOG_AGENT: &str = "fence_watchdog";
 /// Time limits of others are multiplied by this, in percent.
 const MARGIN_PERCENT: u64 = 120;
 
+/// Unfencing follows at once on the configuration change that adds a device, which peers may not have
+/// applied yet. They are queried again this often, at this interval, before it fails.
+const REQUERIES: u32 = 8;
+const REQUERY_MS: u64 = 250;
+
 fn with_margin(ms: u64) -> u64 {
     ms.saturating_mul(MARGIN_PERCENT) / 100
+}
+
+fn query(request: &Request, ask: AskId) -> Message {
+    Message::Query(Query {
+        ask,
+        term: request.term,
+        target: request.target.clone(),
+        action: request.action,
+        timeout_ms: request.timeout_ms,
+    })
 }
 
 /// One operation.
@@ -47,6 +62,8 @@ pub(super) struct Operation {
     lives: BTreeMap<NodeName, Life>,
     unanswered: BTreeMap<NodeName, AskId>,
     query_until: Mono,
+    requery_at: Option<Mono>,
+    requeries_left: u32,
     /// Levels that are left, when there is a topology.
     levels: Option<VecDeque<Vec<RscId>>>,
     steps: VecDeque<Step>,
@@ -113,20 +130,15 @@ impl Operation {
             } else {
                 unanswered.insert(peer.clone(), ask);
             }
-            let query = Query {
-                ask,
-                term: request.term,
-                target: request.target.clone(),
-                action: request.action,
-                timeout_ms: request.timeout_ms,
-            };
-            out.send(peer, Message::Query(query));
+            out.send(peer, query(&request, ask));
         }
         Self {
             id,
             begun_ms: now.wall_ms,
             delay: request.delay,
             query_until: now.mono.plus(with_margin(request.timeout_ms)),
+            requery_at: None,
+            requeries_left: REQUERIES,
             request,
             waiters: Vec::new(),
             phase: Phase::Querying,
@@ -248,7 +260,12 @@ impl Operation {
             self.time(now);
         }
         if self.phase == Phase::Querying && self.end.is_none() {
-            self.try_begin(now);
+            if self.requery_at.take_if(|at| *at <= now.mono).is_some() {
+                self.requery(now, out);
+            }
+            if self.requery_at.is_none() {
+                self.try_begin(now);
+            }
         }
         while self.phase == Phase::Executing && self.current.is_none() && self.end.is_none() {
             self.next(now, out);
@@ -272,14 +289,8 @@ impl Operation {
         if !self.target_renews && !is_unanswered {
             return;
         }
-        let query = Query {
-            ask: *self.target_ask.get_or_insert_with(|| out.next_ask()),
-            term: self.request.term,
-            target: target.clone(),
-            action: self.request.action,
-            timeout_ms: self.request.timeout_ms,
-        };
-        out.send(target, Message::Query(query));
+        let ask = *self.target_ask.get_or_insert_with(|| out.next_ask());
+        out.send(target, query(&self.request, ask));
     }
 
     /// A target that can be reached ends itself at once; otherwise it would go on, and be taken for dead. // rules/cluster §16.9
@@ -306,7 +317,7 @@ impl Operation {
     /// When time alone changes something.
     pub(super) fn next_wake(&self) -> Option<Mono> {
         let phase = match self.phase {
-            Phase::Querying => Some(self.query_until),
+            Phase::Querying => Some(self.requery_at.unwrap_or(self.query_until)),
             Phase::Watchdog(wait) => Some(wait.next_wake()),
             Phase::Executing => self.current.as_ref().map(|current| current.until),
         };
@@ -367,7 +378,10 @@ impl Operation {
         let complete = self.unanswered.is_empty();
         if self.request.action == Action::On {
             // All devices that unfence the node take part, so all must be known.
-            if complete {
+            if complete && !self.can_unfence() && self.requeries_left > 0 {
+                self.requeries_left -= 1;
+                self.requery_at = Some(now.mono.plus(REQUERY_MS));
+            } else if complete {
                 self.add_unfencing();
                 self.execute(now);
             }
@@ -385,13 +399,29 @@ impl Operation {
         }
     }
 
+    fn requery(&mut self, now: Now, out: &mut Out) {
+        self.query_until = now.mono.plus(with_margin(self.request.timeout_ms));
+        for peer in std::mem::take(&mut self.answers).into_keys() {
+            let ask = out.next_ask();
+            out.send(&peer, query(&self.request, ask));
+            self.unanswered.insert(peer, ask);
+        }
+    }
+
+    fn unfencing_devices(&self) -> BTreeSet<RscId> {
+        let all = self.answers.values().flatten();
+        let required = all.filter(|c| c.unfences && c.supports_on);
+        required.map(|c| c.device.clone()).collect()
+    }
+
+    /// Whether there is a device, and a node to run each one that is required.
+    fn can_unfence(&self) -> bool {
+        let required = self.unfencing_devices();
+        self.choose(None).is_some() && required.iter().all(|id| self.choose(Some(id)).is_some())
+    }
+
     fn add_unfencing(&mut self) {
-        let all = self
-            .answers
-            .values()
-            .flatten()
-            .filter(|c| c.unfences && c.supports_on);
-        let unfencing: BTreeSet<RscId> = all.map(|c| c.device.clone()).collect();
+        let unfencing = self.unfencing_devices();
         if unfencing.is_empty() {
             return;
         }

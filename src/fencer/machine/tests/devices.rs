@@ -43,3 +43,51 @@ fn registering_a_level_again_appends_its_devices() {
     net.end(0);
     assert_eq!(net.log(), "h1: a off h2; h1: b off h2; h1: done h2 by h1");
 }
+
+#[test]
+fn a_device_is_not_used_before_its_metadata_is_read() {
+    let mut net = Net::new(&["h1", "h2"]);
+    net.features.actions.remove("reboot");
+    let now = Now {
+        mono: Mono(0),
+        wall_ms: 0,
+        random: 0,
+    };
+    let device = crate::fencer::device::example("f", ALL);
+    // Bypasses `Net`, which would deliver the metadata at once.
+    let machine = net.nodes.get_mut("h1").expect("a node");
+    machine.step(
+        now,
+        Event::Asked(1, Question::Register(device)),
+        &mut Vec::new(),
+    );
+    net.fence("h1", "h2", Action::Reboot);
+    assert_eq!(net.log(), "");
+    net.tell(
+        "h1",
+        Event::Features("fence_x".into(), Some(net.features.clone())),
+    );
+    assert_eq!(net.log(), "h1: f off h2");
+}
+
+#[test]
+fn unfencing_waits_for_the_target_to_register_the_device() {
+    let mut net = Net::new(&["h1", "h2"]);
+    net.features.unfences = true;
+    net.features.on_target.insert("on".into());
+    net.configure(&["h1"], &[("f", ALL)], &[]);
+    net.fence("h1", "h2", Action::On);
+    net.configure(&["h2"], &[("f", ALL)], &[]);
+    assert_eq!(net.log(), "");
+    net.at(250);
+    assert_eq!(net.log(), "h2: f on h2");
+}
+
+#[test]
+fn unfencing_without_a_device_fails() {
+    let mut net = Net::new(&["h1", "h2"]);
+    net.fence("h1", "h2", Action::On);
+    (1..=8).for_each(|round| net.at(round * 250));
+    let log = net.log();
+    assert!(log.contains("no fence device can fence 'h2'"), "{log}");
+}
