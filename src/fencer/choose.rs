@@ -50,10 +50,9 @@ impl Choice<'_> {
             usable.first().map(|c| ((*peer).clone(), (*c).clone()))
         };
         let itself = || {
-            let allowed = self.allow_self && self.action != Action::On;
             peers
                 .iter()
-                .find(|(peer, _)| *peer == self.target && allowed)
+                .find(|(peer, _)| *peer == self.target && self.allow_self)
                 .and_then(first)
         };
         let on_target = || {

@@ -562,7 +562,11 @@ impl Operation {
             answers: &self.answers,
             failed: &self.failed,
             complete: self.unanswered.is_empty() || self.phase == Phase::Executing,
-            allow_self: self.request.allow_self,
+            // A node can unfence itself, but not switch itself on in the course of a reboot.
+            allow_self: match action {
+                Action::On => self.request.action == Action::On,
+                Action::Off | Action::Reboot => self.request.allow_self,
+            },
         }
     }
 

@@ -91,3 +91,14 @@ fn unfencing_without_a_device_fails() {
     let log = net.log();
     assert!(log.contains("no fence device can fence 'h2'"), "{log}");
 }
+
+#[test]
+fn the_target_unfences_itself_as_the_last_choice() {
+    for (nodes, expected) in [(&["h1", "h2"][..], "h2: f on h1"), (&["h1"], "h1: f on h1")] {
+        let mut net = Net::new(&["h1", "h2"]);
+        net.features.unfences = true;
+        net.configure(nodes, &[("f", ALL)], &[]);
+        net.fence("h1", "h1", Action::On);
+        assert_eq!(net.log(), expected);
+    }
+}
