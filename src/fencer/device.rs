@@ -86,9 +86,7 @@ impl Device {
     /// `pcmk_host_map`: node to plug.
     fn host_map(&self) -> BTreeMap<String, String> {
         let text = self.param("pcmk_host_map").unwrap_or_default();
-        pairs(text)
-            .map(|(node, plug)| (node.to_owned(), plug.to_owned()))
-            .collect()
+        pairs(text).collect()
     }
 
     /// What the device calls the node.
@@ -165,7 +163,7 @@ impl Device {
     pub(super) fn delays_ms(&self, target: &str) -> (u64, u64) {
         let base = self.param("pcmk_delay_base").unwrap_or_default();
         let listed = pairs(base).find(|(node, _)| node.eq_ignore_ascii_case(target));
-        let base = span::ms_or_zero(Some(listed.map_or(base, |(_, value)| value)));
+        let base = span::ms_or_zero(Some(listed.as_ref().map_or(base, |(_, value)| value)));
         let max = span::ms_or_zero(self.param("pcmk_delay_max"));
         (base, max)
     }
@@ -215,10 +213,26 @@ fn passed_on(name: &str) -> bool {
     !ours && !name.starts_with("pcmk_") && !name.starts_with("CRM_meta_")
 }
 
-/// `NODE:VALUE` or `NODE=VALUE`, separated by `;`, blank or tab.
-fn pairs(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    text.split([';', ' ', '\t', '\n'])
-        .filter_map(|entry| entry.split_once([':', '=']))
+/// `NODE:VALUE` or `NODE=VALUE`, separated by `;`, blank or tab. A backslash escapes the next
+/// character, except before a letter or digit, where it is literal (`DOMAIN\guest`).
+fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
+    let mut entries = Vec::new();
+    let (mut name, mut field) = (None, String::new());
+    let mut chars = text.chars().peekable();
+    while let Some(c) = chars.next() {
+        match c {
+            '\\' => field.push(chars.next_if(|next| !next.is_alphanumeric()).unwrap_or(c)),
+            ':' | '=' if name.is_none() => name = Some(std::mem::take(&mut field)),
+            ';' | ' ' | '\t' | '\n' => {
+                let value = std::mem::take(&mut field);
+                entries.extend(name.take().map(|name| (name, value)));
+            }
+            _ => field.push(c),
+        }
+    }
+    entries.extend(name.map(|name| (name, field)));
+    entries
+        .into_iter()
         .filter(|(name, value)| !name.is_empty() && !value.is_empty())
 }
 
@@ -274,6 +288,15 @@ mod tests {
         assert_eq!(device.alias("h2"), "x");
         assert_eq!(device.alias("h9"), "h9");
         assert_eq!(device.check(None), Some(Check::StaticList));
+    }
+
+    #[test]
+    fn backslashes_escape_separators_in_a_map() {
+        let map = r"h1:web\ server\ 1;h2=a\;b\\ h3:DOMAIN\guest:3 h4";
+        let device = example("f", &[("pcmk_host_map", map)]);
+        let plugs = ["h1", "h2", "h3"].map(|node| device.alias(node));
+        assert_eq!(plugs, ["web server 1", r"a;b\", r"DOMAIN\guest:3"]);
+        assert_eq!(device.fixed_targets(), ["h1", "h2", "h3"]);
     }
 
     #[test]
