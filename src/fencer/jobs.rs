@@ -791,13 +791,18 @@ const NOT_RUNNING: i32 = 7;
 /// How a fence agent says that a node has no power.
 const STATUS_OFF: i32 = 2;
 
+/// How much of a failed agent's output goes into the reason: the last lines, and characters of each.
+const REASON_LINES: usize = 3;
+const REASON_LINE_CHARS: usize = 200;
+
 fn failed_text(job: &Job, code: i32, output: &str) -> String {
-    let said = output
-        .lines()
-        .rev()
-        .find(|line| !line.trim().is_empty())
-        .unwrap_or_default()
-        .trim();
+    let lines = output.lines().map(str::trim);
+    // fence-agents print this hint after the cause.
+    let lines = lines.filter(|line| !line.is_empty() && !line.contains("Please use '-h'"));
+    let shorten = |line: &str| line.chars().take(REASON_LINE_CHARS).collect();
+    let mut last: Vec<String> = lines.rev().take(REASON_LINES).map(shorten).collect();
+    last.reverse();
+    let said = last.join("; ");
     let said = if said.is_empty() {
         String::new()
     } else {

@@ -102,3 +102,17 @@ fn the_target_unfences_itself_as_the_last_choice() {
         assert_eq!(net.log(), expected);
     }
 }
+
+#[test]
+fn a_failure_quotes_the_last_lines_of_the_agent() {
+    let mut net = Net::new(&["h1", "h2"]);
+    let params = &[("pcmk_host_list", "h2"), ("pcmk_off_retries", "1")];
+    net.configure(&["h1"], &[("f", params)], &[]);
+    net.fence("h1", "h2", Action::Off);
+    net.end_with(
+        Ok(1),
+        "a\nb\n\nc\nERROR: no sbd\nERROR: Please use '-h' for usage\n",
+    );
+    let log = net.log();
+    assert!(log.ends_with("with 1: b; c; ERROR: no sbd)"), "{log}");
+}
