@@ -123,11 +123,11 @@ fn find(place: &Place, agent: &str) -> std::result::Result<PathBuf, Failure> {
             "'{agent}' is not a name of a fence agent"
         )));
     }
-    let found = place
-        .agents
-        .iter()
-        .map(|dir| dir.join(agent))
-        .find(|path| path.exists());
+    let all = place.agents.iter().map(|dir| dir.join(agent));
+    let installed: Vec<PathBuf> = all.filter(|path| path.exists()).collect();
+    // The distribution's fence_sbd runs `sbd`, which is another package. The built-in one comes last.
+    let works = |path: &&PathBuf| agent != slot::AGENT || path.with_file_name("sbd").exists();
+    let found = installed.iter().find(works).or(installed.last()).cloned();
     found.ok_or_else(|| {
         let first = place
             .agents
@@ -225,6 +225,23 @@ fn parse(output: &str) -> std::result::Result<Features, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_built_in_fence_sbd_is_used_unless_sbd_is_installed() {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().expect("temporary directory"));
+        let [system, own] = dirs.each_ref().map(|dir| dir.path().join(slot::AGENT));
+        let place = Place {
+            agents: dirs.iter().map(|dir| dir.path().to_owned()).collect(),
+            path: String::new(),
+            secrets: PathBuf::new(),
+            extra_env: Vec::new(),
+        };
+        std::fs::write(&system, "").expect("writable");
+        std::fs::write(&own, "").expect("writable");
+        assert_eq!(find(&place, slot::AGENT), Ok(own));
+        std::fs::write(system.with_file_name("sbd"), "").expect("writable");
+        assert_eq!(find(&place, slot::AGENT), Ok(system));
+    }
 
     #[test]
     fn what_an_agent_can_do() {
