@@ -86,7 +86,9 @@ fn spec(place: &Place, program: PathBuf, lines: String, timeout_ms: u64) -> Spec
     let mut spec = Spec::new(program)
         .env("PATH", &place.path)
         .env("LANG", "C")
-        .env("HOME", "/");
+        .env("HOME", "/")
+        // Makes fence-agents lift their internal timeouts, so that `pcmk_*_timeout` is the only limit.
+        .env("PCMK_service", "pacemaker-fenced");
     for (name, value) in &place.extra_env {
         spec = spec.env(name, value);
     }

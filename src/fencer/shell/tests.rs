@@ -60,7 +60,7 @@ impl Lab {
             term: None,
             target: "h2".into(),
             action: Action::Off,
-            timeout_ms: 500,
+            timeout_ms: 10_000,
             delay: Delay::None,
             client: "test".into(),
             allow_self: false,
@@ -109,9 +109,17 @@ async fn the_agent_reads_its_parameters() {
 }
 
 #[tokio::test]
+async fn the_agent_is_told_to_lift_its_own_timeouts() {
+    let script = r#"[ "$PCMK_service" = pacemaker-fenced ]"#;
+    assert_eq!(Lab::new().fence(script, &[]).await.result, Ok(()));
+}
+
+#[tokio::test]
 async fn an_agent_that_hangs_proves_nothing() {
     let mut lab = Lab::new();
-    let outcome = lab.fence("sleep 100", &[]).await;
+    let outcome = lab
+        .fence("sleep 100", &[("pcmk_off_timeout", "500ms")])
+        .await;
     let why = outcome.result.expect_err("unknown is not success");
     assert!(matches!(why, Failure::TimedOut(_)), "{why:?}");
 }
