@@ -218,12 +218,15 @@ fn spec(config: &Config, call: &Call) -> Spec {
     let mut spec = Spec::new(&call.path).timeout(Duration::from_millis(call.timeout_ms));
     let user = config.user.as_ref().filter(|_| !is_own(config, &call.path));
     spec.run_as = user.map(|user| user.ids);
-    let home = user.map_or(Path::new("/"), |user| &user.home);
-    spec = spec.env("HOME", home);
+    spec = spec.env("HOME", "/");
+    for (name, value) in &config.env {
+        spec = spec.env(name, value);
+    }
     if let Some(user) = user {
+        spec = spec.env("HOME", &user.home);
         spec = spec.env("USER", &user.name).env("LOGNAME", &user.name);
     }
-    for (name, value) in config.env.iter().chain(&call.env) {
+    for (name, value) in &call.env {
         spec = spec.env(name, value);
     }
     spec.register.clone_from(&config.register);

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use crate::executor::agent::Place;
+use crate::executor::agent::{Place, inherited};
 use crate::fencer;
 use crate::process::names::User;
 use crate::rpc::{NodeConfig, Paths};
@@ -12,7 +12,7 @@ use crate::terms::NodeName;
 pub(super) fn place(paths: &Paths, name: &NodeName) -> Place {
     let dir = &paths.data;
     let ocf_root = std::env::var_os("OCF_ROOT").unwrap_or_else(|| OsString::from("/usr/lib/ocf"));
-    Place {
+    let mut place = Place {
         node: name.clone(),
         ocf_root: ocf_root.into(),
         own_agents: dir.join("agents"),
@@ -23,7 +23,11 @@ pub(super) fn place(paths: &Paths, name: &NodeName) -> Place {
         bus: None,
         units: "/run/systemd/system".into(),
         extra_env: reached_by(paths),
-    }
+    };
+    place
+        .extra_env
+        .extend(inherited::environment(&place.path()));
+    place
 }
 
 /// How the tools that agents call find this daemon. In the usual places they look there by themselves, and the directory
@@ -54,7 +58,6 @@ pub(super) fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::shell
 pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts::shell::Config {
     let place = place(paths, &config.name);
     let mut env = vec![
-        ("PATH".into(), place.path()),
         ("LANG".into(), "C".into()),
         ("HA_SBIN_DIR".into(), place.tools.display().to_string()),
     ];

@@ -73,6 +73,7 @@ impl Cluster {
         let child = Command::new(SYSTOLE)
             .args(["daemon", "--profile", "normal", "--dir"])
             .arg(self.home(n))
+            .env("SITE_SETTING", "inherited")
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a file"))
             .stderr(log)
@@ -190,7 +191,8 @@ pub(crate) fn free_addresses(count: usize) -> Vec<String> {
 #[test]
 fn what_was_fenced_is_known_everywhere_and_told() {
     let mut cluster = Cluster::start();
-    let hook = cluster.script("hook", HOOK);
+    let hook = format!("{HOOK}echo \"$SITE_SETTING\" >> \"$3.env\"\n");
+    let hook = cluster.script("hook", &hook);
     let tell = cluster.script("tell", TELL);
     let (asked, heard) = (cluster.dir.path().join("asked"), "heard");
     cluster.say(
@@ -243,6 +245,7 @@ fn what_was_fenced_is_known_everywhere_and_told() {
         });
     }
     assert!(cluster.file("asked").contains("reboot n3\n"));
+    assert!(cluster.file("asked.env").starts_with("inherited\n"));
     let xml = cluster.say(2, "crm_mon -1 --output-as=xml");
     assert!(
         xml.contains("<fence_event action=\"reboot\" target=\"n3\" client=\"coordinator\""),

@@ -19,6 +19,9 @@ pub fn spec(place: &Place, program: PathBuf, call: &Invocation) -> Spec {
         .arg(verb)
         .env("PATH", place.path())
         .env("LANG", "C");
+    for (name, value) in &place.extra_env {
+        spec = spec.env(name, value);
+    }
     spec = spec.env("OCF_RESOURCE_INSTANCE", call.rsc.as_str());
     spec = spec.env(super::ocf::NODE_MARK, place.node.as_str());
     spec.timeout = Some(Duration::from_millis(call.timeout_ms));

@@ -4,6 +4,7 @@
 //! May touch: files of agents and secrets, to find them; systemd, over D-Bus.
 
 pub mod find;
+pub(crate) mod inherited;
 pub mod lsb;
 pub mod metadata;
 pub mod ocf;
@@ -38,13 +39,15 @@ pub struct Place {
     /// Where drop-ins of units are put: `/run/systemd/system`.
     pub units: PathBuf,
     /// More variables for every agent, such as the socket by which tools find this node's daemon.
+    /// They override the defaults of `HOME` and `PATH`.
     pub extra_env: Vec<(String, String)>,
 }
 
 impl Place {
     /// PATH of every agent.
     pub fn path(&self) -> String {
-        format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", self.tools.display())
+        let tools = self.tools.display();
+        format!("{tools}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
     }
 
     /// The same for the last stop of an address: what is left of a resource is found by the node's name and killed meanwhile.
