@@ -762,6 +762,15 @@ pub async fn metadata_text(place: &Place, agent: &AgentName) -> Result<String, S
     if agent.is_connection() {
         return Ok(CONNECTION.to_owned());
     }
+    if matches!(agent.standard(), Standard::Lsb | Standard::Service) {
+        let program = find::find(place, agent).map_err(|error| error.to_string())?;
+        let script = tokio::fs::read(&program).await;
+        let script = script.map_err(|error| format!("{}: {error}", program.display()))?;
+        return Ok(lsb::metadata_text(
+            &agent.kind,
+            &String::from_utf8_lossy(&script),
+        ));
+    }
     let spec = if agent.is_fencing() {
         let program = find::find_fence(place, &agent.kind).map_err(|error| error.to_string())?;
         let mut spec = process::Spec::new(program)

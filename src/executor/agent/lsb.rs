@@ -33,6 +33,31 @@ pub fn spec(place: &Place, program: PathBuf, call: &Invocation) -> Spec {
     spec
 }
 
+/// Generates metadata from a script's LSB header. Init scripts have no `meta-data` action.
+pub(crate) fn metadata_text(name: &str, script: &str) -> String {
+    let short = header_field(script, "Short-Description");
+    let short = short.unwrap_or_else(|| format!("init script {name}"));
+    let long = header_field(script, "Description").unwrap_or_else(|| short.clone());
+    super::metadata::generate(name, "LSB", (&short, &long), ("15s", "15s"))
+}
+
+/// A field of the header. It continues on lines that start with `#` and a tab or two blanks.
+fn header_field(script: &str, name: &str) -> Option<String> {
+    let (_, header) = script.split_once("### BEGIN INIT INFO")?;
+    let mut lines = header.lines().take_while(|line| !line.starts_with("###"));
+    let key = format!("# {name}:");
+    let first = lines.find_map(|line| line.strip_prefix(&key))?;
+    let rest = lines.map_while(|line| line.strip_prefix("#\t").or(line.strip_prefix("#  ")));
+    let words = std::iter::once(first)
+        .chain(rest)
+        .flat_map(str::split_whitespace);
+    let text = words
+        .collect::<Vec<_>>()
+        .join(" ")
+        .replace(char::is_control, "");
+    (!text.is_empty()).then_some(text)
+}
+
 /// The end of an init script.
 pub fn outcome(ended: &Ended, program: &std::path::Path, timeout_ms: u64, status: bool) -> Outcome {
     super::outcome(ended, program, timeout_ms, |code| {
@@ -56,6 +81,19 @@ fn exit(code: i32, status: bool) -> i32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn metadata_comes_from_the_header() {
+        let script = "#!/bin/sh\n### BEGIN INIT INFO\n# Description: a < b,\n#   continued\n\
+                      # Short-Description: A sample\n### END INIT INFO\n#   a comment\n";
+        let text = metadata_text("sample", script);
+        assert!(
+            text.contains(">a &lt; b, continued<") && text.contains(">A sample<"),
+            "{text}"
+        );
+        let bare = crate::executor::agent::metadata::parse(&metadata_text("sample", ""));
+        assert_eq!(bare.expect("well-formed").actions.len(), 5);
+    }
 
     #[test]
     fn exit_statuses() {

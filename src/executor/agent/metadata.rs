@@ -3,7 +3,7 @@
 
 use crate::executor::vocab::{Metadata, Parameter};
 use crate::terms::text;
-use crate::xml::{self, Element, Limits, ReadError};
+use crate::xml::{self, Element, Limits, Node, ReadError, write};
 
 /// Reads metadata.
 pub fn parse(output: &str) -> Result<Metadata, ReadError> {
@@ -47,6 +47,41 @@ fn read(root: &Element) -> Metadata {
             .filter_map(action)
             .collect(),
     }
+}
+
+/// Generates the metadata of an agent that has no parameters and does not describe itself.
+pub(super) fn generate(
+    name: &str,
+    standard: &str,
+    (short, long): (&str, &str),
+    (timeout, monitor_interval): (&str, &str),
+) -> String {
+    let described = |tag: &str, text: &str| {
+        let mut element = Element::new(tag).with("lang", "en");
+        element.nodes_mut().push(Node::text(text));
+        element
+    };
+    let action = |name: &str, timeout: &str| {
+        Element::new("action")
+            .with("name", name)
+            .with("timeout", timeout)
+    };
+    let actions = [
+        action("start", timeout),
+        action("stop", timeout),
+        action("status", timeout),
+        action("monitor", timeout).with("interval", monitor_interval),
+        action("meta-data", "5s"),
+    ];
+    let root = Element::new("resource-agent")
+        .with("name", name)
+        .with("version", "1.0")
+        .with_child(described("longdesc", long))
+        .with_child(described("shortdesc", short))
+        .with_child(Element::new("parameters"))
+        .with_child(Element::new("actions").with_children(actions))
+        .with_child(Element::new("special").with("tag", standard));
+    format!("<?xml version=\"1.0\"?>\n{}", write::pretty(&root))
 }
 
 /// What must be set and is not. Fence agents call old and new name of a parameter required: either will do, and the

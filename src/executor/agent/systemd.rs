@@ -14,7 +14,6 @@ use zbus::zvariant::OwnedObjectPath;
 use crate::clock::Mono;
 use crate::executor::vocab::{Invocation, Outcome};
 use crate::terms::{AgentName, ExecStatus, OcfExit, Standard, Verb, span};
-use crate::xml::{Element, Node, write};
 
 use super::Place;
 
@@ -70,33 +69,8 @@ pub fn is_unit(agent: &AgentName) -> bool {
 
 /// What a unit's agent would say of itself: there is nothing to set.
 pub fn metadata_text(agent: &AgentName) -> String {
-    let described = |tag: &str| {
-        let mut element = Element::new(tag).with("lang", "en");
-        let text = format!("systemd unit {}", agent.kind);
-        element.nodes_mut().push(Node::text(&text));
-        element
-    };
-    let action = |name: &str, timeout: &str| {
-        Element::new("action")
-            .with("name", name)
-            .with("timeout", timeout)
-    };
-    let actions = [
-        action("start", "100s"),
-        action("stop", "100s"),
-        action("status", "100s"),
-        action("monitor", "100s").with("interval", "60s"),
-        action("meta-data", "5s"),
-    ];
-    let root = Element::new("resource-agent")
-        .with("name", &agent.kind)
-        .with("version", "1.0")
-        .with_child(described("longdesc"))
-        .with_child(described("shortdesc"))
-        .with_child(Element::new("parameters"))
-        .with_child(Element::new("actions").with_children(actions))
-        .with_child(Element::new("special").with("tag", "systemd"));
-    format!("<?xml version=\"1.0\"?>\n{}", write::pretty(&root))
+    let text = format!("systemd unit {}", agent.kind);
+    super::metadata::generate(&agent.kind, "systemd", (&text, &text), ("100s", "60s"))
 }
 
 /// Does one action of a unit.
