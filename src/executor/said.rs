@@ -159,6 +159,23 @@ pub(super) fn last_words(ended: &Ended, secrets: &[String]) -> Vec<String> {
     lines.split_off(lines.len().saturating_sub(LINES))
 }
 
+/// The last messages of a successful run, without secrets: `ocf_log` writes them to standard error.
+/// Monitors recur, so only their warnings and errors are logged.
+pub(super) fn log_lines(ended: &Ended, secrets: &[String], is_monitor: bool) -> Vec<String> {
+    let is_severe = |line: &str| {
+        ["WARNING:", "ERROR:", "CRIT:"]
+            .iter()
+            .any(|it| line.contains(it))
+    };
+    let text = masked(&ended.stderr, secrets);
+    let lines = text.lines().filter(|line| !is_monitor || is_severe(line));
+    let mut lines: Vec<String> = lines
+        .map(harmless)
+        .filter(|line| !line.is_empty())
+        .collect();
+    lines.split_off(lines.len().saturating_sub(LINES))
+}
+
 /// Values that must not be printed: those that came from files which only root may read, and those with such names.
 pub(super) fn secrets(given: &[(String, String)], resolved: &[(String, String)]) -> Vec<String> {
     const NAMES: [&str; 4] = ["passw", "secret", "token", "community"];
@@ -235,6 +252,14 @@ mod tests {
         let said = last_words(&ended(&many, &"z".repeat(1000)), &[]);
         assert_eq!((said.len(), said[0].as_str()), (LINES, "line 81"));
         assert_eq!(said[LINES - 1].len(), LINE + 3);
+    }
+
+    #[test]
+    fn a_monitor_logs_only_warnings_and_errors() {
+        let run = ended("output", "INFO: up\nWARNING: s3cret lags\n");
+        let lines = |is_monitor| log_lines(&run, &["s3cret".into()], is_monitor);
+        assert_eq!(lines(false), ["INFO: up", "WARNING: ****** lags"]);
+        assert_eq!(lines(true), ["WARNING: ****** lags"]);
     }
 
     #[test]

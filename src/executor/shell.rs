@@ -664,6 +664,11 @@ pub async fn run_and_hear(
         )
     };
     let secrets = said::secrets(&given, &call.params);
+    if matches!(outcome.rc, OcfExit::OK | OcfExit::PROMOTED) {
+        for line in said::log_lines(&ended, &secrets, call.task == Verb::Monitor) {
+            tracing::info!(rsc = %call.rsc, task = %call.task, "agent: {line}");
+        }
+    }
     (outcome, Heard::of(ended, secrets))
 }
 
