@@ -1,6 +1,6 @@
 //! `fence_sbd` writes an order on shared disks, waits, and says that the node is dead. That is so only where the node reads it.
 
-use std::path::Path;
+use std::path::PathBuf;
 
 use uuid::Uuid;
 
@@ -11,9 +11,12 @@ use crate::terms::Disks;
 /// The agent.
 pub const AGENT: &str = "fence_sbd";
 
-/// Why its success would prove nothing; none for other agents, and for what ends nobody. `name_on` reads the name that a disk
-/// bears, and fails where it can't be read here.
-pub(super) fn refusal(run: &AgentRun, name_on: impl Fn(&str) -> Option<Uuid>) -> Option<String> {
+/// Why its success would prove nothing; none for other agents, and for what ends nobody. `name_on` returns the UUID of each
+/// disk, or `None` for one that cannot be read here.
+pub(super) fn refusal(
+    run: &AgentRun,
+    name_on: impl Fn(&[&str]) -> Vec<Option<Uuid>>,
+) -> Option<String> {
     let is_ours = run.agent == AGENT;
     let Target { node, disks, .. } = run.target.as_ref().filter(|_| is_ours)?;
     if disks.is_empty() {
@@ -39,7 +42,7 @@ pub(super) fn refusal(run: &AgentRun, name_on: impl Fn(&str) -> Option<Uuid>) ->
         .split(',')
         .map(str::trim);
     let devices: Vec<&str> = devices.filter(|device| !device.is_empty()).collect();
-    let written: Vec<Option<Uuid>> = devices.iter().map(|device| name_on(device)).collect();
+    let written = name_on(&devices);
     (!are_read(*disks, &written)).then(|| {
         format!(
             "{} writes to {}, and these are not the disks on which {node} obeys its slot ({disks}): name the same ones in its \
@@ -62,15 +65,15 @@ fn are_read(read: Disks, written: &[Option<Uuid>]) -> bool {
     read.count() == written.len() && same > written.len() / 2 && strange <= unknown
 }
 
-/// The name on a disk, if it can be read here.
-pub(super) fn name_on(device: &str) -> Option<Uuid> {
-    match sbd::Disk::open(Path::new(device), false) {
-        Ok(disk) => disk.header.uuid,
-        Err(e) => {
-            tracing::warn!("fencing by shared disks: {e}");
-            None
-        }
-    }
+/// Reads the UUID of each disk. Returns within [`sbd::IO_TIMEOUT`] even if disks hang.
+pub(super) fn name_on(devices: &[&str]) -> Vec<Option<Uuid>> {
+    let devices: Vec<PathBuf> = devices.iter().map(PathBuf::from).collect();
+    let headers = sbd::read_headers(&devices, sbd::IO_TIMEOUT).into_iter();
+    let uuids = headers.map(|header| {
+        let header = header.inspect_err(|e| tracing::warn!("fencing by shared disks: {e}"));
+        header.ok()?.uuid
+    });
+    uuids.collect()
 }
 
 #[cfg(test)]
@@ -96,9 +99,8 @@ mod tests {
                 disks,
             }),
         };
-        refusal(&run, |device| {
-            id(device.trim_start_matches("/dev/").parse().ok()?)
-        })
+        let uuid = |device: &&str| id(device.trim_start_matches("/dev/").parse().ok()?);
+        refusal(&run, |devices| devices.iter().map(uuid).collect())
     }
 
     #[test]

@@ -2,8 +2,12 @@
 
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
+use std::time::Duration;
 
-use super::{Disk, Error, Message, tool};
+use serde::{Deserialize, Serialize};
+
+use super::{Disk, Error, Message, parallel, tool, worker};
+use crate::terms::span;
 
 /// What the agent says of itself.
 const METADATA: &str = r#"<?xml version="1.0"?>
@@ -15,6 +19,7 @@ const METADATA: &str = r#"<?xml version="1.0"?>
     <parameter name="devices" required="1"><getopt mixed="--devices=[device_a,device_b]"/><content type="string"/><shortdesc lang="en">The shared disks, with commas between them</shortdesc></parameter>
     <parameter name="plug" required="1" obsoletes="port"><getopt mixed="-n, --plug=[id]"/><content type="string"/><shortdesc lang="en">The node whose slot it is</shortdesc></parameter>
     <parameter name="port" required="1" deprecated="1"><getopt mixed="-n, --plug=[id]"/><content type="string"/><shortdesc lang="en">The node whose slot it is</shortdesc></parameter>
+    <parameter name="delay"><getopt mixed="--delay=[seconds]"/><content type="second" default="0"/><shortdesc lang="en">Seconds to wait before off or reboot</shortdesc></parameter>
   </parameters>
   <actions>
     <action name="on" automatic="0"/>
@@ -34,11 +39,12 @@ const METADATA: &str = r#"<?xml version="1.0"?>
 const OFF: u8 = 2;
 
 /// What it was told.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Call {
     action: Option<String>,
     disks: Vec<PathBuf>,
     plug: Option<String>,
+    delay_ms: u64,
 }
 
 impl Call {
@@ -46,6 +52,7 @@ impl Call {
         match name {
             "action" | "option" => self.action = Some(value.to_owned()),
             "plug" | "port" => self.plug = Some(value.to_owned()),
+            "delay" => self.delay_ms = span::ms_or_zero(Some(value)),
             "devices" => {
                 let disks = value.split(',').map(str::trim);
                 self.disks = disks
@@ -80,6 +87,7 @@ impl Call {
                 "-o" | "--action" => ("action", value),
                 "-n" | "--plug" => ("plug", value),
                 "--devices" => ("devices", value),
+                "--delay" => ("delay", value),
                 _ => continue,
             };
             let value = value.or_else(|| words.next().map(String::as_str));
@@ -91,6 +99,9 @@ impl Call {
 
 /// Runs the agent: `words` follow its name. The exit status then.
 pub(super) fn run(words: &[String]) -> u8 {
+    if words == [worker::ARGUMENT] {
+        return u8::from(worker::serve(|call| respond(&call)).is_err());
+    }
     let call = if words.is_empty() {
         let mut text = String::new();
         // What can't be read says nothing, and an action without disks is refused.
@@ -99,13 +110,29 @@ pub(super) fn run(words: &[String]) -> u8 {
     } else {
         Call::of_words(words)
     };
-    match act(&call, &mut io::stdout().lock()) {
+    let (status, out) = match call.disks.len() {
+        // Only with three disks can a majority succeed while one hangs.
+        ..3 => respond(&call),
+        _ => worker::call(&call).unwrap_or_else(|e| {
+            let _ = writeln!(io::stderr(), "fence_sbd: no worker process: {e}");
+            respond(&call)
+        }),
+    };
+    // A caller that closed standard output does not want it.
+    let _ = io::stdout().write_all(&out);
+    match status {
         Ok(status) => status,
         Err(why) => {
             let _ = writeln!(io::stderr(), "fence_sbd: {why}");
             1
         }
     }
+}
+
+/// The exit status or error, and the standard output.
+fn respond(call: &Call) -> (Result<u8, String>, Vec<u8>) {
+    let mut out = Vec::new();
+    (act(call, &mut out), out)
 }
 
 fn act(call: &Call, out: &mut impl Write) -> Result<u8, String> {
@@ -120,7 +147,7 @@ fn act(call: &Call, out: &mut impl Write) -> Result<u8, String> {
     }
     let order = match action {
         "validate-all" => return Ok(0),
-        "monitor" => return readable(call).map(|_| 0),
+        "monitor" => return inspect(call, |_| Ok(0)),
         "list" | "list-status" => {
             for (node, message) in slots(call)? {
                 let _ = match action {
@@ -143,6 +170,9 @@ fn act(call: &Call, out: &mut impl Write) -> Result<u8, String> {
     let node = call.plug.as_deref().filter(|plug| !plug.is_empty());
     let node = node.ok_or("name the node in its parameter `plug`")?;
     if let Some(message) = order {
+        if message != Message::Clear {
+            std::thread::sleep(Duration::from_millis(call.delay_ms));
+        }
         tool::give(&call.disks, node, message).map_err(|error| error.to_string())?;
         return Ok(0);
     }
@@ -158,36 +188,33 @@ fn is_off(message: Option<Message>) -> bool {
     message == Some(Message::Off)
 }
 
-/// Opens the disks; more than half of them must be there.
-fn readable(call: &Call) -> Result<Vec<Disk>, String> {
-    let opened: Vec<Result<Disk, Error>> = call
-        .disks
-        .iter()
-        .map(|disk| Disk::open(disk, false))
-        .collect();
-    let (mut disks, mut failed) = (Vec::new(), Vec::new());
-    for one in opened {
-        match one {
-            Ok(disk) => disks.push(disk),
-            Err(error) => failed.push(error.to_string()),
-        }
+/// Reads all disks and returns the first result. More than half of them must be readable.
+fn inspect<T: Send + 'static>(
+    call: &Call,
+    read: fn(&mut Disk) -> Result<T, Error>,
+) -> Result<T, String> {
+    let results = parallel::on_each(&call.disks, tool::PATIENCE, move |device| {
+        let disk = Disk::open_exclusive(device, tool::PATIENCE)?;
+        read(&mut disk.ok_or_else(|| parallel::timed_out(device))?)
+    });
+    if !parallel::is_majority(&results) {
+        let errors = results.iter().filter_map(|result| result.as_ref().err());
+        return Err(errors.map(Error::to_string).collect::<Vec<_>>().join("; "));
     }
-    match disks.len() > call.disks.len() / 2 {
-        true => Ok(disks),
-        false => Err(failed.join("; ")),
-    }
+    let first = results.into_iter().flatten().next();
+    Ok(first.expect("a majority is not empty"))
 }
 
 /// Who has a slot, and what stands in it on one of the disks.
 fn slots(call: &Call) -> Result<Vec<(String, Option<Message>)>, String> {
-    let mut disks = readable(call)?;
-    let disk = disks.first_mut().ok_or("there is no disk")?;
-    let mut slots = Vec::new();
-    for slot in 0..disk.header.slots {
-        let (owner, mailbox) = disk.look(slot).map_err(|error| error.to_string())?;
-        slots.extend(owner.map(|owner| (owner, mailbox.message.ok())));
-    }
-    Ok(slots)
+    inspect(call, |disk| {
+        let mut slots = Vec::new();
+        for slot in 0..disk.header.slots {
+            let (owner, mailbox) = disk.look(slot)?;
+            slots.extend(owner.map(|owner| (owner, mailbox.message.ok())));
+        }
+        Ok(slots)
+    })
 }
 
 #[cfg(test)]
@@ -229,5 +256,11 @@ mod tests {
             Call::of_words(&words),
             Call::of_lines("action=off\ndevices=a,b\nport=h1")
         );
+    }
+
+    #[test]
+    fn the_delay_is_in_seconds() {
+        assert_eq!(Call::of_lines("delay=15").delay_ms, 15_000);
+        assert_eq!(Call::of_words(&["--delay=2".into()]).delay_ms, 2_000);
     }
 }

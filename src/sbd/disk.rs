@@ -6,7 +6,7 @@ use std::os::unix::fs::{FileExt, FileTypeExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rustix::fs::{Mode, OFlags, open};
+use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
 use rustix::io::Errno;
 
 use super::format::{self, HEADER, Header, Mailbox, Message};
@@ -56,6 +56,10 @@ impl Disk {
     /// Names the disk and what is wrong with it.
     pub fn open(path: &Path, to_write: bool) -> Result<Self, Error> {
         let file = direct(path, to_write).map_err(|e| Error::Io(path.into(), e))?;
+        Self::from_file(path, file)
+    }
+
+    fn from_file(path: &Path, file: File) -> Result<Self, Error> {
         let mut disk = Self {
             path: path.into(),
             file,
@@ -96,6 +100,21 @@ impl Disk {
         }
         disk.write_at(0, &header.bytes())?;
         Ok(header)
+    }
+
+    /// Opens a disk for reading once no other process is inspecting it, so that periodic monitors
+    /// do not pile up behind a hung read. Returns `None` after `limit`. Messages ignore this lock.
+    pub(super) fn open_exclusive(path: &Path, limit: Duration) -> Result<Option<Self>, Error> {
+        const PAUSE: Duration = Duration::from_millis(20);
+        let file = direct(path, false).map_err(|e| Error::Io(path.into(), e))?;
+        for _ in 0..=limit.as_millis() / PAUSE.as_millis() {
+            // A file system without locks is read unlocked.
+            if flock(&file, FlockOperation::NonBlockingLockExclusive) != Err(Errno::WOULDBLOCK) {
+                return Self::from_file(path, file).map(Some);
+            }
+            std::thread::sleep(PAUSE);
+        }
+        Ok(None)
     }
 
     /// The slot of a node, if it has one.

@@ -8,10 +8,13 @@ mod defaults;
 mod disk;
 mod format;
 mod health;
+mod parallel;
 mod tool;
+mod worker;
 
 pub use defaults::{DEFAULTS, as_node_toml};
 pub use disk::{Disk, Error};
 pub use format::{Header, Mailbox, Message};
 pub use health::Health;
+pub(crate) use parallel::{IO_TIMEOUT, read_headers};
 pub use tool::{Tool, called_as, run};

@@ -3,17 +3,16 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use uuid::Uuid;
 
-use super::{Disk, Error, Header, Message, agent};
+use super::{Disk, Error, Header, Message, agent, parallel};
 
 /// A disk that has not taken an order after this time does not take it.
-const PATIENCE: Duration = Duration::from_secs(15);
+pub(super) const PATIENCE: Duration = Duration::from_secs(15);
 
 /// What the tool is told.
 #[derive(Debug, Args)]
@@ -194,34 +193,20 @@ pub(super) fn give(devices: &[PathBuf], node: &str, message: Message) -> Result<
         .nodename()
         .to_string_lossy()
         .into_owned();
-    let (tell, told) = channel();
-    for device in devices.iter().cloned() {
-        let (tell, node, from) = (tell.clone(), node.to_owned(), from.clone());
-        thread::spawn(move || {
-            let written = Disk::open(&device, true).and_then(|mut disk| {
-                let slot = disk.find(&node)?.ok_or(Error::NoSlot(device, node))?;
-                disk.order(slot, message, &from)?;
-                Ok(disk.header.msgwait_s)
-            });
-            // Who waits no more has enough of them.
-            let _ = tell.send(written);
-        });
-    }
-    drop(tell);
-    let (mut written, mut msgwait_s) = (0, 0);
-    let mut failed = None;
-    while let Ok(one) = told.recv_timeout(PATIENCE) {
-        match one {
-            Ok(wait_s) => {
-                written += 1;
-                msgwait_s = msgwait_s.max(wait_s);
-            }
-            Err(e) => failed = Some(e),
-        }
-    }
-    if written <= devices.len() / 2 {
+    let node = node.to_owned();
+    let written = parallel::on_each(devices, PATIENCE, move |device| {
+        let mut disk = Disk::open(device, true)?;
+        let no_slot = || Error::NoSlot(device.into(), node.clone());
+        let slot = disk.find(&node)?.ok_or_else(no_slot)?;
+        disk.order(slot, message, &from)?;
+        Ok(disk.header.msgwait_s)
+    });
+    if !parallel::is_majority(&written) {
+        let failed = written.into_iter().find_map(Result::err);
         return Err(failed.unwrap_or(Error::Silent));
     }
+    // A slow disk can still take the message during this wait.
+    let msgwait_s = written.into_iter().flatten().max().unwrap_or(0);
     thread::sleep(Duration::from_secs(msgwait_s.into()));
     Ok(())
 }
