@@ -201,6 +201,7 @@ impl<'a> Cluster<'a> {
         let mut env = self.env(host);
         env.push(("SYSTOLE_RUNTIME_DIR", "/run/systole".to_owned()));
         env.push((LAB_CLOCK, self.clock(host).display().to_string()));
+        env.push(("SYSTOLE_TEST_WATCHDOG_FILE", "1".to_owned()));
         let job = self.lab.start(host, "daemon", &argv, &env)?;
         let mut daemons = self.daemons.lock().unwrap_or_else(PoisonError::into_inner);
         daemons.retain(|old| old.host != host);

@@ -106,6 +106,7 @@ pub(crate) fn spawn(home: &Path) -> Child {
     Command::new(SYSTOLE)
         .args(["daemon", "--profile", "wan", "--dir"])
         .arg(home)
+        .env("SYSTOLE_TEST_WATCHDOG_FILE", "1")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
