@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::sight::{Answer, Found, Look, answer};
 use crate::clock::Mono;
 use crate::files;
-use crate::sbd::{Disk, Error, Message};
+use crate::sbd::{self, Disk, Error, Message};
 
 /// Where a node takes orders from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -77,6 +77,15 @@ pub(super) fn were_read(slots: &Slots) -> bool {
         .flatten();
     let mut marks = marks.filter(|mark| mark.file_name().to_string_lossy().starts_with(MARK));
     !slots.devices.is_empty() && marks.any(|mark| is_of_this_boot(&mark.path()))
+}
+
+/// The watchdog timeout in the disks' headers, capped at half their `msgwait`; 0 if none is read.
+pub(super) fn watchdog_ms(slots: &Slots) -> u64 {
+    // Short, because the watchdog of a previous guard may still be counting down.
+    let headers = sbd::read_headers(&slots.devices, Duration::from_secs(1));
+    let timeouts = headers.iter().flatten();
+    let timeouts = timeouts.map(|header| header.watchdog_s.min(header.msgwait_s / 2));
+    u64::from(timeouts.min().unwrap_or(0)) * 1_000
 }
 
 /// How the marks are called, before the name of the disk.
@@ -171,6 +180,7 @@ impl Watcher {
 
 #[cfg(test)]
 mod tests {
+    use super::super::watchdog::Watchdog;
     use super::super::{Feeder, Lease, Wanted, run, socket_of};
     use super::*;
     use crate::sbd::Header;
@@ -275,5 +285,26 @@ mod tests {
         // Its lease lasts, but nobody hears it any more.
         until("the end of food", || !is_fed());
         assert!(!fed().contains("closed"), "{}", fed());
+    }
+
+    #[test]
+    fn the_watchdog_timeout_of_the_disk_applies_as_far_as_msgwait_allows() {
+        for (watchdog_s, msgwait_s, expected_ms) in
+            [(60, 120, 60_000), (60, 20, 10_000), (0, 2, 1_000)]
+        {
+            let dir = tempfile::tempdir().expect("temporary directory");
+            let (wanted, disk) = guarded(dir.path());
+            let header = Header {
+                watchdog_s,
+                msgwait_s,
+                ..disk.header
+            };
+            Disk::create(&wanted.slots.devices[0], header).expect("writable");
+            // A busy machine may miss the time limit for the header.
+            until("the timeout", || {
+                let mut watchdog = Watchdog::arm(&wanted, Mono::now());
+                watchdog.state(Mono::now()).timeout_ms == expected_ms
+            });
+        }
     }
 }

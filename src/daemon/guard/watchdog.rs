@@ -1,23 +1,29 @@
 //! The watchdog of the machine, fed by the guard: it resets the machine when nobody feeds it for its timeout.
 //!
-//! A file may stand in for the device where there is none (laboratories and tests): whoever plays the hardware reads in
-//! it when it was fed last, and how long that is good.
+//! With `SYSTOLE_TEST_WATCHDOG_FILE=1` a regular file may stand in for the device. It records the
+//! last keepalive and the timeout, and the test plays the hardware.
 
 use std::fs::File;
 use std::io::{Seek, Write};
 use std::os::fd::BorrowedFd;
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use watchdog_device::OptionFlags;
 
+use super::end::Sysrq;
 use super::sight::{End, SharedDisk, Sight, obeys};
 use super::slots::{self, Slots, Watchers};
 use super::{Feeder, end};
 use crate::cib::{Cib, config::options};
 use crate::clock::Mono;
 use crate::terms::{Disks, NodeName, span};
+
+/// Set to `1`, this environment variable allows a regular file as the watchdog.
+const TEST_FILE_VARIABLE: &str = "SYSTOLE_TEST_WATCHDOG_FILE";
 
 /// Which watchdog this node has, as its configuration says.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -45,6 +51,9 @@ pub struct Dog {
     pub longest_gap_ms: u64,
     /// Why it is not armed.
     pub why: Option<String>,
+    /// A regular file stands in for the device.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_test_file: bool,
     /// Shared disks from which this node takes orders.
     #[serde(default)]
     pub disks: Vec<SharedDisk>,
@@ -60,6 +69,15 @@ impl Dog {
     }
 }
 
+/// What the configured path refers to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// `/dev/watchdog`, or with a number `/dev/watchdogN`.
+    Kernel(Option<u8>),
+    /// A stand-in for tests.
+    TestFile,
+}
+
 enum Device {
     Kernel(watchdog_device::Watchdog),
     File(File),
@@ -72,8 +90,8 @@ pub(super) struct Watchdog {
     is_endless: bool,
     dog: Dog,
     fed_at: Mono,
-    /// A kernel watches over this machine, and not a laboratory.
-    is_real: bool,
+    /// Only open if the watchdog is a kernel device.
+    sysrq: Option<Sysrq>,
     sight: Sight,
     watchers: Option<Watchers>,
     /// This machine was told to end: nobody feeds the watchdog any more, and nobody disarms it.
@@ -87,7 +105,18 @@ impl Watchdog {
             device: wanted.device.display().to_string(),
             ..Dog::default()
         };
-        let device = match open(wanted, &mut dog) {
+        let allows_file = std::env::var_os(TEST_FILE_VARIABLE).is_some_and(|value| value == "1");
+        let kind = classify(&wanted.device, allows_file || cfg!(test));
+        let sysrq = match kind {
+            Ok(Kind::Kernel(_)) => Sysrq::open()
+                .inspect_err(|e| {
+                    tracing::warn!("sysrq is unavailable: {e}; only the watchdog resets this node");
+                })
+                .ok(),
+            Ok(Kind::TestFile) | Err(_) => None,
+        };
+        let is_endless = matches!(kind, Ok(kind) if is_endless(kind, &wanted.device));
+        let device = match kind.and_then(|kind| open(kind, wanted, &mut dog)) {
             Ok(device) => Some(device),
             Err(why) => {
                 tracing::error!("the watchdog {} is not armed: {why}", dog.device);
@@ -100,13 +129,13 @@ impl Watchdog {
         let devices: Vec<String> = devices.map(|it| it.display().to_string()).collect();
         let counted_on = slots::were_read(&wanted.slots);
         let mut watchdog = Self {
-            is_endless: device.is_some() && is_endless(&wanted.device),
+            is_endless: device.is_some() && is_endless,
             device,
             sight: Sight::new(now, &devices, dog.timeout_ms, counted_on),
             watchers: None,
             dog,
             fed_at: now,
-            is_real: kernel_id(&wanted.device).is_some(),
+            sysrq,
             ends: false,
         };
         if !devices.is_empty() {
@@ -197,13 +226,22 @@ impl Watchdog {
                 }
             }
             // A dump takes longer than the watchdog would wait.
-            Some(Device::Kernel(device)) if how == End::Crashdump && end::dumps() => {
+            Some(Device::Kernel(device))
+                if how == End::Crashdump && self.sysrq.is_some() && end::dumps() =>
+            {
                 let _ = device.magic_close();
             }
             _ => {}
         }
-        if self.is_real {
-            end::end_machine(how);
+        if let Some(sysrq) = self.sysrq.take() {
+            // No later than the watchdog would fire.
+            let grace_ms = self.fed_at.plus(self.dog.timeout_ms).since(now);
+            let grace_ms = if self.device.is_some() {
+                grace_ms
+            } else {
+                5_000
+            };
+            sysrq.end_machine(how, Duration::from_millis(grace_ms));
         }
     }
 
@@ -269,10 +307,15 @@ impl Watchdog {
     }
 }
 
-fn open(wanted: &Wanted, dog: &mut Dog) -> Result<Device, String> {
-    dog.timeout_ms = wanted.timeout_ms;
-    let Some(id) = kernel_id(&wanted.device) else {
+fn open(kind: Kind, wanted: &Wanted, dog: &mut Dog) -> Result<Device, String> {
+    dog.timeout_ms = wanted.timeout_ms.max(slots::watchdog_ms(&wanted.slots));
+    if dog.timeout_ms > wanted.timeout_ms {
+        let timeout_ms = dog.timeout_ms;
+        tracing::info!("using the watchdog timeout of the shared disks: {timeout_ms} ms");
+    }
+    let Kind::Kernel(id) = kind else {
         dog.identity = "a file in place of a watchdog".into();
+        dog.is_test_file = true;
         return stand_in(&wanted.device)
             .map(Device::File)
             .map_err(|e| e.to_string());
@@ -295,7 +338,7 @@ fn open(wanted: &Wanted, dog: &mut Dog) -> Result<Device, String> {
             wanted.device.display()
         );
     }
-    let seconds = wanted.timeout_ms.div_ceil(1_000).max(1);
+    let seconds = dog.timeout_ms.div_ceil(1_000).max(1);
     let set = device.set_timeout(i32::try_from(seconds).unwrap_or(i32::MAX));
     // A driver that cannot be set says what it has.
     match set.or_else(|_| device.get_timeout()) {
@@ -314,8 +357,8 @@ fn open(wanted: &Wanted, dog: &mut Dog) -> Result<Device, String> {
 }
 
 /// What a kernel says of a device; a file beside a stand-in says it of that.
-fn is_endless(device: &Path) -> bool {
-    let Some(id) = kernel_id(device) else {
+fn is_endless(kind: Kind, device: &Path) -> bool {
+    let Kind::Kernel(id) = kind else {
         return device.with_extension("nowayout").exists();
     };
     let id = id.unwrap_or(0);
@@ -323,7 +366,22 @@ fn is_endless(device: &Path) -> bool {
     std::fs::read_to_string(file).is_ok_and(|text| text.trim() == "1")
 }
 
-/// `/dev/watchdog`: no number. `/dev/watchdog3`: 3. Anything else is a file.
+/// Accepts a watchdog's character device or a link to one. With `allows_file`, also a regular file,
+/// which need not exist yet unless it is under `/dev`.
+fn classify(path: &Path, allows_file: bool) -> Result<Kind, String> {
+    let hint = "set [watchdog] device to a watchdog's character device, such as /dev/watchdog";
+    let resolved = path.canonicalize();
+    let found = resolved.and_then(|path| Ok((path.metadata()?.file_type(), kernel_id(&path))));
+    match found {
+        Ok((file, Some(id))) if file.is_char_device() => Ok(Kind::Kernel(id)),
+        Ok((file, _)) if file.is_file() && allows_file => Ok(Kind::TestFile),
+        Ok(_) => Err(format!("it is not a watchdog device; {hint}")),
+        Err(_) if allows_file && !path.starts_with("/dev") => Ok(Kind::TestFile),
+        Err(e) => Err(format!("{e}; load the watchdog's driver, or {hint}")),
+    }
+}
+
+/// `/dev/watchdog`: no number. `/dev/watchdog3`: 3.
 fn kernel_id(path: &Path) -> Option<Option<u8>> {
     let rest = path.to_str()?.strip_prefix("/dev/watchdog")?;
     if rest.is_empty() {
@@ -333,10 +391,6 @@ fn kernel_id(path: &Path) -> Option<Option<u8>> {
 }
 
 fn stand_in(path: &Path) -> std::io::Result<File> {
-    let kind = std::fs::symlink_metadata(path);
-    if kind.is_ok_and(|there| !there.file_type().is_file()) {
-        return Err(std::io::Error::other("it is no file and no /dev/watchdog"));
-    }
     std::fs::OpenOptions::new()
         .create(true)
         .truncate(false)
@@ -475,5 +529,23 @@ mod tests {
         );
         assert_eq!((none.dog.timeout_ms, none.hungry_at()), (0, None));
         assert!(none.dog.why.is_some());
+    }
+
+    #[test]
+    fn a_file_is_a_watchdog_only_with_the_test_switch() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let (file, missing) = (dir.path().join("file"), dir.path().join("missing"));
+        std::fs::write(&file, "").expect("writable");
+        for path in [&file, &missing] {
+            assert!(classify(path, false).is_err());
+            assert_eq!(classify(path, true), Ok(Kind::TestFile));
+        }
+        for path in [
+            Path::new("/dev/wachdog"),
+            Path::new("/dev/null"),
+            dir.path(),
+        ] {
+            assert!(classify(path, false).is_err() && classify(path, true).is_err());
+        }
     }
 }
