@@ -271,6 +271,8 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         lines.extend(lost.map(|text| format!("  * PATH DOWN to {text}")));
         lines.extend(hanging_disk(cluster).map(|text| format!("  * {text}")));
         lines.extend(full_disk(cluster).map(|text| format!("  * {text}")));
+        let watchdog = show::LocalWatchdog::of(cluster).and_then(|it| it.problem());
+        lines.extend(watchdog.map(|text| format!("  * {text}")));
         lines.extend(in_vain(cluster).map(|text| format!("  * {text}")));
         lines.push(format!("  * {}", votes(cluster)));
     }

@@ -26,6 +26,7 @@ mod sections;
 pub(crate) mod states;
 mod status;
 mod wanted;
+mod watchdog;
 pub mod xml;
 
 pub use bans::{ban_elements, ban_list};
@@ -43,3 +44,4 @@ pub(crate) use resources::{entry, shown_role, state_line};
 pub use sections::{failed_actions, node_attributes, tickets};
 pub use status::{counts_line, instances, status};
 pub use wanted::Wanted;
+pub(crate) use watchdog::LocalWatchdog;

@@ -168,7 +168,7 @@ const OUTLIVING: [&str; 17] = [
     "mdraid",
     "nfsserver",
     "podman",
-    "raid1",
+    "Raid1",
     "VirtualDomain",
     "Xen",
     "ZFS",

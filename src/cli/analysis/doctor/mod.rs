@@ -7,6 +7,7 @@ mod balanced;
 mod config;
 mod disks;
 mod machines;
+mod watchdog;
 
 use crate::{
     cib::Cib,
@@ -56,6 +57,7 @@ pub(crate) struct Patient<'a> {
 /// The findings, the worst first.
 pub(crate) fn examine(patient: &Patient<'_>) -> Vec<Finding> {
     let mut found = config::findings(patient);
+    found.extend(watchdog::findings(patient));
     found.extend(machines::findings(patient));
     found.extend(disks::findings(patient));
     found.extend(balanced::findings(patient));

@@ -249,3 +249,34 @@ fn what_virtual_servers_and_speakers_say_is_read() {
     let cure = &cure.expect("found").command;
     assert_eq!(cure, "crm resource param gw set advert_int 2");
 }
+
+#[test]
+fn an_md_array_without_fencing_is_found() {
+    let options = "<nvpair id='f' name='stonith-enabled' value='false'/>";
+    let array = "<primitive id='md' class='ocf' provider='heartbeat' type='Raid1'/>";
+    let found = look(&cib(options, array, ""), None, &[]);
+    assert!(has(&found, "outlives-its-node", "md"));
+}
+
+#[test]
+fn an_ineffective_watchdog_and_a_timeout_below_msgwait_are_found() {
+    use serde_json::json;
+    let device = "<primitive id='disk' class='stonith' type='fence_sbd'/>";
+    let found = |watchdog| {
+        let cluster = ClusterStatus {
+            me: NodeId(1),
+            members: vec![member(1), member(2)],
+            more: json!({ "watchdog": watchdog }),
+            ..ClusterStatus::default()
+        };
+        let found = look(&cib("", device, ""), Some(&cluster), &[]);
+        let ineffective = has(&found, "watchdog-ineffective", "n1");
+        (ineffective, has(&found, "sbd-timeout", "disk"))
+    };
+    assert_eq!(found(json!(null)), (false, false));
+    assert_eq!(found(json!({ "why": "no such file" })), (true, false));
+    assert_eq!(found(json!({ "is_test_file": true })), (true, false));
+    let disks = |ms: u64| json!({ "why": null, "disks": [{ "msgwait_ms": ms }] });
+    assert_eq!(found(disks(10_000)), (false, false));
+    assert_eq!(found(disks(120_000)), (false, true));
+}
