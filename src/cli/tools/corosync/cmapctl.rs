@@ -9,6 +9,7 @@ use crate::{
             tool::Tool,
         },
     },
+    raft::Member,
     terms::CrmExit,
 };
 
@@ -81,9 +82,12 @@ fn entries(ring: &Ring) -> Vec<Entry> {
     let status = &ring.status;
     let mut all: Vec<Entry> = Vec::new();
     let mut add = |name: String, kind, value: String| all.push((name, kind, value));
-    let me = ring.members().iter().position(|member| ring.is_me(member));
-    for (at, member) in ring.members().iter().enumerate() {
-        let node = format!("nodelist.node.{at}");
+    // fence_scsi derives a node's reservation key from its index, which therefore must not shift
+    // when another node is removed. Node ids start at 1 and are never reused.
+    let index = |member: &Member| member.id.0.saturating_sub(1);
+    let me = ring.me().map(index);
+    for member in ring.members() {
+        let node = format!("nodelist.node.{}", index(member));
         add(format!("{node}.name"), "str", member.name.to_string());
         add(format!("{node}.nodeid"), "u32", member.id.to_string());
         for (number, address) in member.addresses.iter().enumerate() {
@@ -126,4 +130,32 @@ fn entries(ring: &Ring) -> Vec<Entry> {
     add("totem.version".into(), "u32", "2".into());
     all.sort();
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{raft::MemberRole, rpc::ClusterStatus, terms::NodeId};
+
+    #[test]
+    fn an_index_survives_the_removal_of_another_node() {
+        let member = |id: u32| Member {
+            id: NodeId(id),
+            name: format!("h{id}").as_str().into(),
+            addresses: Vec::new(),
+            role: MemberRole::Voter,
+            key: String::new(),
+        };
+        let status = ClusterStatus {
+            me: NodeId(3),
+            members: vec![member(1), member(3)],
+            ..ClusterStatus::default()
+        };
+        let all = entries(&Ring { status });
+        let get = |key: &str| all.iter().find(|it| it.0 == key).map(|it| it.2.as_str());
+        assert_eq!(get("nodelist.node.0.name"), Some("h1"));
+        assert_eq!(get("nodelist.node.1.name"), None);
+        assert_eq!(get("nodelist.node.2.name"), Some("h3"));
+        assert_eq!(get("nodelist.local_node_pos"), Some("2"));
+    }
 }
