@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use std::collections::BTreeSet;
+
+use super::agent_state;
 use crate::{
     cib::{Cib, config::moves::Move, upgrade},
     cli::{
@@ -89,13 +92,16 @@ pub(crate) fn with_nodes_of(mut then: Element, now: &Element) -> Element {
     then
 }
 
-/// What an earlier configuration said takes the place of today's, with the nodes of today.
-pub(crate) fn recall(session: &mut Session, then: Element) {
+/// What an earlier configuration said takes the place of today's, with the nodes of today and, apart from the keys in
+/// `reverted`, today's agent state.
+pub(crate) fn recall(session: &mut Session, then: Element, reverted: &BTreeSet<String>) {
     let now = session.document.configuration().clone();
     let mut whole = session.base.root().clone();
     *whole.child_or_new("configuration") = with_nodes_of(then, &now);
     let then = upgrade::recalled(&whole).child("configuration").cloned();
-    session.document = Document::new(then.unwrap_or(now));
+    let mut then = then.unwrap_or_else(|| now.clone());
+    agent_state::synchronize(&mut then, &now, reverted);
+    session.document = Document::new(then);
 }
 
 /// The user with the id that the kernel knew.

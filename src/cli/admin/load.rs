@@ -1,14 +1,21 @@
 //! What somebody wrote becomes part of the configuration, or all of it: statements or XML.
 
+use std::collections::BTreeSet;
+
 use crate::{
     cib::{config::members, upgrade},
     cli::failure::Failure,
+    clock,
     language::{Document, Mode, Object, Place, SECTIONS, SyntaxError, secret},
     terms::CrmExit,
     xml::{Element, Limits, parse},
 };
 
-use super::configuration::{Session, put, statements};
+use super::{
+    agent_state,
+    configuration::{Session, put, statements},
+    safeguards,
+};
 
 /// What it is written in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +41,7 @@ impl Language {
 pub(crate) enum How {
     /// They stay.
     Update,
-    /// They go, nodes excepted.
+    /// They go, except nodes and the state that agents and fence handlers wrote.
     Replace,
 }
 
@@ -56,8 +63,9 @@ pub(crate) fn load(
     text: &Text<'_>,
     how: How,
     live: bool,
-) -> Result<Option<String>, Failure> {
+) -> Result<Vec<String>, Failure> {
     let Text { name, source, .. } = *text;
+    let old = session.document.configuration().clone();
     let mut strangers = Vec::new();
     match (text.language, how) {
         (Language::Xml, How::Update) => {
@@ -84,12 +92,34 @@ pub(crate) fn load(
             session.document = changed;
         }
     }
-    Ok((!strangers.is_empty()).then(|| {
+    let mut notes = Vec::new();
+    if !strangers.is_empty() {
         let strangers = strangers.join(", ");
-        format!(
+        notes.push(format!(
             "{name} speaks of nodes that this cluster does not have; what it says of them was left out: {strangers}"
-        )
-    }))
+        ));
+    }
+    if how == How::Replace {
+        notes.extend(keep_agent_state(session, &old));
+        let removed = safeguards::removed(&old, session.document.configuration(), clock::wall_s());
+        notes.extend(removed.iter().map(|text| format!("{name} {text}")));
+    }
+    Ok(notes)
+}
+
+/// Carries agent state over from `old`. Returns a note if the text said something else.
+fn keep_agent_state(session: &mut Session, old: &Element) -> Option<String> {
+    let mut new = session.document.configuration().clone();
+    agent_state::carry_over(&mut new, old, &BTreeSet::new());
+    let kept = Vec::from_iter(agent_state::changed(session.document.configuration(), &new));
+    if kept.is_empty() {
+        return None;
+    }
+    session.document = Document::new(new);
+    let kept = kept.join(", ");
+    Some(format!(
+        "kept as an agent or fence handler wrote it: {kept}"
+    ))
 }
 
 /// The names of nodes that the cluster does not have come back.

@@ -3,6 +3,7 @@
 //! Leaves: changes of the CIB, requests to the daemon, answers as values.
 //! May touch: what is behind `access`; agents and their files on this machine. It prints nothing: who waits sees it in `waiting`.
 
+pub(crate) mod agent_state;
 pub(crate) mod agents;
 pub(crate) mod attribute;
 pub(crate) mod by_hand;
@@ -25,6 +26,7 @@ pub(crate) mod resource;
 pub(crate) mod restart;
 pub(crate) mod ring;
 pub(crate) mod rivals;
+pub(crate) mod safeguards;
 pub(crate) mod shadow;
 pub(crate) mod ticket;
 pub(crate) mod wait;

@@ -59,7 +59,7 @@ pub(crate) fn seconds(text: &str) -> Result<u64, String> {
 /// `crm undo`.
 #[derive(Debug, Args)]
 #[command(after_help = "Said again, it takes back the change before that one.\n\
-        Nodes that joined or left since stay as they are.\n\
+        Nodes that joined or left since stay as they are, and so does what agents and fence handlers wrote.\n\
         The command first shows what will be done; at a terminal, it asks.\n\n\
         Examples:\n  crm undo\n  crm undo --dry-run\n  crm cib log                 all changes; crm cib rollback returns to any of them")]
 pub struct Undo {
@@ -72,7 +72,7 @@ pub struct Undo {
 #[derive(Debug, Args)]
 #[command(
     after_help = "The file holds the whole configuration, in the crm shell's language or as XML.\n\
-        What it does not name is deleted, except nodes.\n\
+        What it does not name is deleted, except nodes and what agents and fence handlers wrote.\n\
         The command first shows what will be done; at a terminal, it asks.\n\n\
         Examples:\n  crm apply -f cluster.crm\n  crm apply -f cluster.crm --dry-run --json\n  \
         crm apply -f cluster.xml --yes --safe --comment \"change 4711\"\n  crm apply -f cluster.crm --confirm-within 5m"
@@ -183,9 +183,11 @@ pub enum Cib {
         name: Option<String>,
     },
     /// Go back to the configuration as it was after a change; the list of nodes stays
-    #[command(after_help = "Nodes that joined or left since stay as they are.\n\
+    #[command(
+        after_help = "Nodes that joined or left since stay as they are, and so does what agents and fence handlers wrote.\n\
         The command first shows what will be done; at a terminal, it asks.\n\n\
-        Examples:\n  crm cib rollback 12\n  crm cib rollback 12 --dry-run\n  crm cib rollback 12 --yes --confirm-within 5m")]
+        Examples:\n  crm cib rollback 12\n  crm cib rollback 12 --dry-run\n  crm cib rollback 12 --yes --confirm-within 5m"
+    )]
     Rollback {
         /// Number of that change, as crm cib log shows it
         number: u64,

@@ -1,5 +1,7 @@
 //! A change worked out on a copy, before anybody knows of it.
 
+use std::collections::BTreeSet;
+
 use crate::{
     cib::{Cib, upgrade},
     cli::{
@@ -71,7 +73,7 @@ impl Change {
             Self::Rollback { number } => {
                 let then = configuration(&entry(access, *number)?)?;
                 let mut session = Session::new(old.clone());
-                recall(&mut session, then);
+                recall(&mut session, then, &BTreeSet::new());
                 vec![checked(&session, &mut notes)?]
             }
             Self::Resource { id, deed } => {

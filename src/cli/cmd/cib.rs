@@ -1,5 +1,7 @@
 //! `crm cib`: the history of the configuration, as every node remembers it, and the way back.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use crate::{
@@ -60,7 +62,7 @@ pub fn run(shell: &mut Shell, command: Cib) -> Result<(), Failure> {
             let then = configuration(&entry)?;
             let usual = || format!("rolled back to change {number}");
             let comment = shell.comment.clone().unwrap_or_else(usual);
-            back_to(shell, then, &comment, &how)
+            back_to(shell, then, &BTreeSet::new(), &comment, &how)
         }
         Cib::Undo(undo) => super::undo::run(shell, &undo),
     }
@@ -70,6 +72,7 @@ pub fn run(shell: &mut Shell, command: Cib) -> Result<(), Failure> {
 pub(super) fn back_to(
     shell: &mut Shell,
     then: Element,
+    reverted: &BTreeSet<String>,
     comment: &str,
     how: &Committing,
 ) -> Result<(), Failure> {
@@ -80,7 +83,7 @@ pub(super) fn back_to(
                 .cure("crm configure commit, or crm configure refresh to drop them"),
         );
     }
-    recall(session, then);
+    recall(session, then, reverted);
     shell.access.comment_on(comment);
     super::commit::commit(shell, how, false)
 }

@@ -4,7 +4,7 @@
 use crate::{
     cib::{Cib, patch, upgrade},
     cli::{
-        admin::{configuration::Session, wait},
+        admin::{configuration::Session, safeguards, wait},
         analysis::{
             check::{self, Finding},
             forecast,
@@ -112,8 +112,16 @@ fn looked_at(
     }
     let quorum = quorum(&mut *shell.access)?;
     let mut seen = foresee(old, std::slice::from_ref(new), quorum)?;
+    let removed = match (old.child("configuration"), new.child("configuration")) {
+        (Some(old), Some(new)) => safeguards::removed(old, new, clock::wall_s()),
+        _ => Vec::new(),
+    };
     if how.json {
         let mut told = forecast::as_json(&seen);
+        if let Some(rails) = told["guard_rails"].as_array_mut() {
+            let rail = |text| serde_json::json!({ "kind": "removes-safeguard", "text": text });
+            rails.extend(removed.iter().map(rail));
+        }
         // With these two the same can be committed elsewhere, if it still is the same.
         told["version"] = version_of(&Cib::new(old.clone())).into();
         told["digest"] = seen.digest().into();
@@ -121,8 +129,9 @@ fn looked_at(
     } else {
         shell.show(&forecast::as_text(&seen))?;
     }
-    if how.safe && !seen.rails.is_empty() {
-        let rails: Vec<String> = seen.rails.iter().map(ToString::to_string).collect();
+    let rails = seen.rails.iter().map(ToString::to_string);
+    let rails: Vec<String> = rails.chain(removed).collect();
+    if how.safe && !rails.is_empty() {
         return Err(Failure::new(
             CrmExit::UNSAFE,
             format!("nothing was changed, because of: {}", rails.join("; ")),

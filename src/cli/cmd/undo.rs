@@ -3,7 +3,10 @@
 
 use crate::{
     cli::{
-        admin::changes::{configuration, entries, entry, with_nodes_of},
+        admin::{
+            agent_state,
+            changes::{configuration, entries, entry, with_nodes_of},
+        },
         args::Undo,
         failure::Failure,
         shell::Shell,
@@ -25,9 +28,18 @@ pub(crate) fn run(shell: &mut Shell, undo: &Undo) -> Result<(), Failure> {
     for change in regretted(&all) {
         let before = before(shell, change)?;
         let then = configuration(&before)?;
+        let after = configuration(&entry(&mut *shell.access, change.number)?)?;
+        // Agents and handlers write through Pacemaker's tools, as root like an operator.
+        let by_operator = matches!(change.client.as_str(), "crm" | "web");
+        if !by_operator && agent_state::is_only_difference(&then, &after) {
+            continue;
+        }
+        let reverted = agent_state::changed(&then, &after);
         let now = shell.session()?.document.configuration().clone();
+        let mut result = with_nodes_of(then.clone(), &now);
+        agent_state::synchronize(&mut result, &now, &reverted);
         // A trial that ended by itself, say: what it changed is gone already.
-        if with_nodes_of(then.clone(), &now) == now {
+        if result == now {
             continue;
         }
         if !undo.how.json {
@@ -39,7 +51,7 @@ pub(crate) fn run(shell: &mut Shell, undo: &Undo) -> Result<(), Failure> {
             change.number,
             reason.unwrap_or_default()
         );
-        return back_to(shell, then, &comment, &undo.how);
+        return back_to(shell, then, &reverted, &comment, &undo.how);
     }
     Err(nothing())
 }

@@ -85,8 +85,8 @@ pub(super) fn load(
         },
     };
     let live = shell.access.live();
-    if let Some(doubt) = load::load(shell.session()?, &text, how, live)? {
-        shell.warn(&doubt);
+    for note in load::load(shell.session()?, &text, how, live)? {
+        shell.warn(&note);
     }
     if shell.deferred {
         return Ok(());
