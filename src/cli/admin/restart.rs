@@ -15,7 +15,8 @@ use crate::{
 };
 
 use super::{
-    facts::{facts_of, running_on},
+    facts::{facts_of, found, known_node, running_on},
+    moves,
     object::{self, Set},
     plan,
     resource::{no_resource, put_meta, ruling},
@@ -23,12 +24,7 @@ use super::{
 
 /// Restart them together. What ran is running again in the end, or why it is not is the failure.
 pub(crate) fn restart(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
-    if !access.live() {
-        return Err(Failure::new(
-            CrmExit::DISCONNECTED,
-            "a resource can't be restarted in a CIB file",
-        ));
-    }
+    require_live(access)?;
     let before = Before::of(access.cib()?.root(), ids)?;
     let borrowed = Borrowed::begin();
     let stopped = before.stop(access).and_then(|()| stopped(access, ids));
@@ -36,6 +32,77 @@ pub(crate) fn restart(access: &mut dyn Access, ids: &[String]) -> Result<(), Fai
     let edited = before.back(access);
     drop(borrowed);
     stopped.and(edited).and_then(|()| started(access, ids))
+}
+
+fn require_live(access: &dyn Access) -> Result<(), Failure> {
+    let message = "a resource can't be restarted in a CIB file";
+    match access.live() {
+        true => Ok(()),
+        false => Err(Failure::new(CrmExit::DISCONNECTED, message)),
+    }
+}
+
+/// Restarts a resource on one node. For a clone, a bundle or one of their members, the instance on
+/// that node is stopped by a temporary ban, and the other instances keep running.
+pub(crate) fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Result<(), Failure> {
+    let cib = access.cib()?;
+    let facts = facts_of(&cib);
+    let rsc = found(&facts, &cib, id)?;
+    let node = facts.nodes[known_node(&facts, node)?].name.as_str();
+    let top = facts.rscs[facts.top_of(rsc)].xml_id.to_string();
+    let is_cloned = object::resource(cib.root(), &top)
+        .is_some_and(|(it, _)| matches!(it.tag(), "clone" | "master" | "bundle"));
+    if !active_nodes(&facts, if is_cloned { &top } else { id }).contains(&node) {
+        let message = format!("{id} is not running on {node} and so cannot be restarted");
+        return Err(Failure::new(CrmExit::NO_SUCH, message));
+    }
+    if !is_cloned {
+        return restart(access, &[id.to_owned()]);
+    }
+    require_live(access)?;
+    let active = active_nodes(&facts, &top).len();
+    // It expires, in case this process is killed.
+    let expiry = moves::end_after(PATIENCE_MS / 1_000);
+    let mut ban = moves::wanted_place(&top, node, false, Some(&expiry));
+    mark_as_temporary(&mut ban);
+    let set_ban = |access: &mut dyn Access, is_on: bool| {
+        edit(access, |root| {
+            let constraints = root
+                .child_or_new("configuration")
+                .child_or_new("constraints");
+            constraints.retain_children(|it| it.id() != ban.id());
+            if is_on {
+                constraints.push(ban.clone());
+            }
+            Ok(())
+        })
+    };
+    let ids = [top];
+    let has_left = |facts: &Facts, id: &str| !active_nodes(facts, id).contains(&node);
+    let borrowed = Borrowed::begin();
+    let stopped = set_ban(access, true).and_then(|_| until(access, &ids, "stop", has_left));
+    let lifted = set_ban(access, false);
+    drop(borrowed);
+    // With more nodes than instances, it may have started elsewhere.
+    let is_complete = |facts: &Facts, id: &str| active_nodes(facts, id).len() >= active;
+    stopped
+        .and(lifted)
+        .and_then(|_| until(access, &ids, "start", is_complete))
+}
+
+/// Changes the ids of a ban, so that it does not replace an operator's ban for the same node.
+fn mark_as_temporary(element: &mut Element) {
+    let id = format!("{}-restart", element.id().unwrap_or_default());
+    element.set("id", &id);
+    element.children_mut().for_each(mark_as_temporary);
+}
+
+/// The node of every active primitive in a resource.
+fn active_nodes<'f>(facts: &'f Facts, id: &str) -> Vec<&'f str> {
+    let leaves = facts.rsc_named(id).map(|rsc| facts.leaves(rsc));
+    let leaves = leaves.into_iter().flatten();
+    let nodes = leaves.flat_map(|leaf| &facts.rscs[leaf].active);
+    nodes.map(|node| facts.nodes[*node].name.as_str()).collect()
 }
 
 /// What resources were told before they are stopped for a while.
@@ -79,19 +146,23 @@ impl Before {
 const PATIENCE_MS: u64 = 600_000;
 
 fn stopped(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
-    until(access, ids, "stop", |runs| !runs)
+    until(access, ids, "stop", |facts, id| {
+        running_on(facts, id).is_none()
+    })
 }
 
 fn started(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
-    until(access, ids, "start", |runs| runs)
+    until(access, ids, "start", |facts, id| {
+        running_on(facts, id).is_some()
+    })
 }
 
-/// Wait until all of them run, or none does. Where the cluster has nothing more to do before that, it never will be so.
+/// Wait until `wanted` holds for all of them. Where the cluster has nothing more to do before that, it never will be so.
 fn until(
     access: &mut dyn Access,
     ids: &[String],
     what: &str,
-    wanted: impl Fn(bool) -> bool,
+    wanted: impl Fn(&Facts, &str) -> bool,
 ) -> Result<(), Failure> {
     let end = clock::Mono::now().plus(PATIENCE_MS);
     let mut waiting = Waiting::begin();
@@ -100,10 +171,7 @@ fn until(
         let cib = access.cib()?;
         let facts = facts_of(&cib);
         // What is under way has not been done.
-        let busy = |id: &&String| {
-            let runs = running_on(&facts, id).is_some();
-            !wanted(runs) || is_under_way(&facts, id)
-        };
+        let busy = |id: &&String| !wanted(&facts, id) || is_under_way(&facts, id);
         let Some(busy) = ids.iter().find(busy) else {
             return Ok(());
         };

@@ -229,3 +229,139 @@ fn what_the_daemon_does_is_not_taken_back_by_itself() {
     assert_eq!(refused.exit, CrmExit::USAGE);
     assert!(refused.message.contains("crm resource restart vip"));
 }
+
+const DATABASE: &str = "primitive db ocf:systole:Dummy\nlocation near db 5: n1\n";
+const AGENT_STATE: &str = "location drbd-fence-by-handler-r0-db db -inf: n2\n\
+    property redis_replication: db_REPL_INFO=n1\nnode n2 attributes db-data-status=DISCONNECT\n";
+
+fn load(cluster: &mut Copy, source: &str, how: How) -> Committed {
+    let change = Change::Text {
+        text: source.to_owned(),
+        language: None,
+        how,
+    };
+    commit(cluster, &change, &Terms::default()).expect("it is valid")
+}
+
+fn configuration(cluster: &Copy) -> Element {
+    cluster.0.configuration().expect("it has one").clone()
+}
+
+#[test]
+fn replacing_the_configuration_keeps_agent_state() {
+    let mut cluster = cluster();
+    load(&mut cluster, DATABASE, How::Replace);
+    load(&mut cluster, AGENT_STATE, How::Update);
+    let before = configuration(&cluster);
+    let stale = format!("{DATABASE}property redis_replication: db_REPL_INFO=n2\n");
+    for text in [DATABASE, &stale] {
+        let done = load(&mut cluster, text, How::Replace);
+        assert_eq!(configuration(&cluster), before);
+        assert!(!done.changed && done.notes.concat().contains("drbd-fence-by-handler-r0-db"));
+    }
+    load(
+        &mut cluster,
+        &format!("node n2 attributes a=b\n{DATABASE}"),
+        How::Replace,
+    );
+    assert!(configuration(&cluster).to_string().contains("DISCONNECT"));
+    // The constraint cannot outlive its resource.
+    let done = load(
+        &mut cluster,
+        "primitive other ocf:systole:Dummy",
+        How::Replace,
+    );
+    assert!(
+        done.notes
+            .concat()
+            .contains("removes drbd-fence-by-handler-r0-db")
+    );
+}
+
+#[test]
+fn an_earlier_configuration_gets_the_current_agent_state() {
+    use crate::cli::admin::agent_state::{changed, is_only_difference, synchronize};
+    let mut cluster = cluster();
+    load(&mut cluster, DATABASE, How::Replace);
+    let without = configuration(&cluster);
+    load(&mut cluster, AGENT_STATE, How::Update);
+    let with = configuration(&cluster);
+    assert!(is_only_difference(&without, &with));
+    for (then, now) in [(&without, &with), (&with, &without)] {
+        let mut recalled = then.clone();
+        synchronize(&mut recalled, now, &Default::default());
+        assert_eq!(&recalled, now);
+        // Undoing an operator's own change of it.
+        let mut recalled = then.clone();
+        synchronize(&mut recalled, now, &changed(then, now));
+        assert_eq!(&recalled, then);
+    }
+}
+
+#[test]
+fn dropped_maintenance_and_bans_are_reported() {
+    let mut cluster = cluster();
+    let holds = "primitive db ocf:systole:Dummy meta maintenance=true\n\
+        property maintenance-mode=true\nlocation cli-ban-db-on-n2 db -inf: n2\n";
+    load(&mut cluster, holds, How::Replace);
+    let notes = load(&mut cluster, DATABASE, How::Replace).notes.concat();
+    for part in [
+        "maintenance-mode off",
+        "maintenance of db",
+        "ban cli-ban-db-on-n2",
+    ] {
+        assert!(notes.contains(part), "{notes}");
+    }
+}
+
+/// A cluster that settles after every write, and records where `web` then runs.
+struct Settling(Copy, Vec<Vec<String>>);
+
+impl Access for Settling {
+    fn cib(&mut self) -> Result<Cib, Failure> {
+        self.0.cib()
+    }
+
+    fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {
+        use crate::cli::admin::facts::{facts_of, places};
+        let answer = self.0.write(command)?;
+        let played = forecast::play(self.0.0.root(), &clock::input_at(clock::wall_s()));
+        self.0.0 = Cib::new(played.expect("it can be played").cib);
+        let facts = facts_of(&self.0.0);
+        let nodes = places(&facts, "web").into_iter();
+        let mut nodes: Vec<_> = nodes.map(|it| facts.nodes[it.0].name.to_string()).collect();
+        nodes.sort();
+        self.1.push(nodes);
+        Ok(answer)
+    }
+
+    fn ask(
+        &mut self,
+        request: crate::rpc::AdminRequest,
+    ) -> Result<crate::rpc::AdminAnswer, Failure> {
+        self.0.ask(request)
+    }
+
+    fn live(&self) -> bool {
+        true
+    }
+}
+
+#[test]
+fn a_clone_restarts_on_one_node_only() {
+    use crate::cli::admin::{moves, restart::restart_on};
+    let mut cluster = cluster();
+    let text = "primitive web ocf:systole:Dummy\nclone webs web\n";
+    load(&mut cluster, text, How::Update);
+    let mut cluster = Settling(cluster, Vec::new());
+    moves::put(&mut cluster, "vip", "n1", true, None).expect("it is valid");
+    let before = configuration(&cluster.0);
+    for id in ["webs", "web"] {
+        cluster.1.clear();
+        restart_on(&mut cluster, id, "n2").expect("it runs there");
+        assert_eq!(cluster.1, [vec!["n1"], vec!["n1", "n2"]]);
+        assert_eq!(configuration(&cluster.0), before);
+    }
+    let refused = restart_on(&mut cluster, "vip", "n2").expect_err("it runs on n1");
+    assert_eq!(refused.exit, CrmExit::NO_SUCH);
+}

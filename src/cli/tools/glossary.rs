@@ -232,7 +232,7 @@ const TEXTS: &[(&str, &str, &str)] = &[
     ("crm_resource", "clear", "Remove the constraints that --move and --ban made"),
     ("crm_resource", "delete", "Remove its configuration (with --resource-type)"),
     ("crm_resource", "fail", "Tell the cluster that it failed"),
-    ("crm_resource", "restart", "Stop and start it"),
+    ("crm_resource", "restart", "Stop and start it; with --node, only the instance there"),
     ("crm_resource", "wait", "Wait until the cluster has nothing more to do"),
     ("crm_resource", "digests", "Show the digests of its parameters"),
     ("crm_resource", "force-demote", "Demote it here, past the cluster"),

@@ -366,7 +366,10 @@ fn restart(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
         let message = format!("{id} is not running anywhere and so cannot be restarted");
         return Err(Failure::new(CrmExit::NO_SUCH, message));
     }
-    restart::restart(&mut *tool.access, &[id])
+    match &asked.node {
+        Some(node) => restart::restart_on(&mut *tool.access, &id, node),
+        None => restart::restart(&mut *tool.access, &[id]),
+    }
 }
 
 /// `--cleanup` and `--refresh`.
