@@ -16,3 +16,7 @@ pub mod graph;
 pub mod policy;
 
 pub mod simulate;
+
+#[cfg(test)]
+#[path = "../../tests/support/fixtures.rs"]
+mod fixtures;

@@ -20,3 +20,7 @@ pub mod vip;
 pub mod vrrp;
 
 pub mod balance;
+
+#[cfg(test)]
+#[path = "../../tests/support/fixtures.rs"]
+mod fixtures;

@@ -15,12 +15,14 @@
 
 mod again;
 mod compare;
+#[path = "../support/fixtures.rs"]
+mod fixtures;
 mod gaps;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 
@@ -41,10 +43,7 @@ type Found = Arc<Mutex<BTreeMap<String, BTreeMap<Level, Difference>>>>;
 
 fn main() -> ExitCode {
     let arguments = Arguments::from_args();
-    let Some(folder) = case_folder() else {
-        eprintln!(
-            "skipped: no recorded cases (shared/conformance/scheduler/cases) beside the project"
-        );
+    let Some(folder) = fixtures::scheduler_cases() else {
         return ExitCode::SUCCESS;
     };
     let list = std::fs::read(folder.join("cases.json")).expect("a readable list of cases");
@@ -96,18 +95,6 @@ fn main() -> ExitCode {
         gaps::write(&found);
     }
     conclusion.exit_code()
-}
-
-/// The folder of cases: named by SYSTOLE_CONFORMANCE, or in `shared` beside the project.
-fn case_folder() -> Option<PathBuf> {
-    let given = std::env::var_os("SYSTOLE_CONFORMANCE").map(PathBuf::from);
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .ancestors()
-        .map(|folder| folder.join("shared/conformance/scheduler/cases"));
-    given
-        .into_iter()
-        .chain(beside)
-        .find(|folder| folder.join("cases.json").exists())
 }
 
 /// Run a case both ways and compare what comes out.

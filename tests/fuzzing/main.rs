@@ -26,6 +26,8 @@ mod checks;
 mod config;
 mod constraints;
 mod dice;
+#[path = "../support/fixtures.rs"]
+mod fixtures;
 mod generate;
 mod oracle;
 mod orders;
@@ -33,7 +35,7 @@ mod shrink;
 mod status;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
@@ -63,8 +65,8 @@ fn main() -> ExitCode {
             hold,
         )
     }));
-    match recorded() {
-        Some(cases) => trials.push(Trial::test("mutants", move || {
+    if let Some(cases) = recorded() {
+        trials.push(Trial::test("mutants", move || {
             let cases = Arc::new(cases);
             run(
                 "mutants",
@@ -72,10 +74,9 @@ fn main() -> ExitCode {
                 Arc::new(move |seed| generate::mutant(seed, &cases)),
                 hold,
             )
-        })),
-        None => eprintln!("skipped: mutants, no recorded cases beside the project"),
+        }));
     }
-    if oracle::present() {
+    if fixtures::require(oracle::present(), "the oracle needs Debian's crm_simulate") {
         trials.push(Trial::test("oracle", || {
             run(
                 "oracle",
@@ -84,8 +85,6 @@ fn main() -> ExitCode {
                 oracle::agree,
             )
         }));
-    } else {
-        eprintln!("skipped: oracle, crm_simulate is not installed");
     }
     // Trials use all processors themselves.
     let arguments = Arguments {
@@ -126,14 +125,7 @@ fn seeds(default: u64) -> std::ops::Range<u64> {
 
 /// The recorded cases, sorted.
 fn recorded() -> Option<Vec<PathBuf>> {
-    let given = std::env::var_os("SYSTOLE_CONFORMANCE").map(PathBuf::from);
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .ancestors()
-        .map(|folder| folder.join("shared/conformance/scheduler/cases"));
-    let folder = given
-        .into_iter()
-        .chain(beside)
-        .find(|folder| folder.join("cases.json").exists())?;
+    let folder = fixtures::scheduler_cases()?;
     let entries = std::fs::read_dir(folder.join("xml")).expect("the folder of inputs");
     let mut files: Vec<PathBuf> = entries
         .map(|entry| entry.expect("a folder entry").path())

@@ -18,6 +18,8 @@ use std::sync::RwLock;
 use libtest_mimic::{Arguments, Failed, Trial};
 use systole::demo::enclose::{Side, enclose};
 
+use fixtures::in_ci;
+
 mod balance;
 mod bundles;
 mod certificates;
@@ -25,6 +27,8 @@ mod cluster;
 mod disks;
 mod drain;
 mod failures;
+#[path = "../support/fixtures.rs"]
+mod fixtures;
 mod interface;
 mod login;
 mod machines;
@@ -88,12 +92,7 @@ fn scenarios() -> Vec<Scenario> {
 
 /// Says that a scenario needs something that this machine lacks. A failure where all must be there.
 fn skip(why: &str) {
-    assert!(!in_ci(), "CI=true, and a scenario can't run: {why}");
-    println!("SKIPPED: {why}");
-}
-
-fn in_ci() -> bool {
-    std::env::var("CI").is_ok_and(|ci| ci == "true")
+    fixtures::require(false, why);
 }
 
 fn main() -> ExitCode {

@@ -8,6 +8,8 @@
 //! the run, and so does a listed one that comes back.
 
 mod crmsh;
+#[path = "../support/fixtures.rs"]
+mod fixtures;
 mod guides;
 
 use std::collections::BTreeMap;
@@ -30,15 +32,11 @@ fn main() -> ExitCode {
     let arguments = Arguments::from_args();
     let asked = std::env::var("SYSTOLE_ROUND_TRIPS").unwrap_or_default();
     let Some(crmsh) = Crmsh::find() else {
-        eprintln!("skipped: Debian's crmsh is not installed");
-        // Where everything must be there, a test that is left out is a failure.
-        return ExitCode::from(u8::from(std::env::var_os("CI").is_some()));
+        fixtures::require(false, "Debian's crmsh is not installed");
+        return ExitCode::SUCCESS;
     };
     let mut trials = guides::trials(&crmsh);
-    let Some(folder) = case_folder() else {
-        eprintln!(
-            "skipped: no recorded cases (shared/conformance/scheduler/cases) beside the project"
-        );
+    let Some(folder) = fixtures::scheduler_cases() else {
         return libtest_mimic::run(&arguments, trials).exit_code();
     };
     let cases: Vec<(String, String)> = cases(&folder)
@@ -193,18 +191,6 @@ fn compared(before: &str, after: &str) -> Result<(), String> {
     } else {
         Err(differences.join("\n"))
     }
-}
-
-/// The folder of cases: named by SYSTOLE_CONFORMANCE, or in `shared` beside the project.
-fn case_folder() -> Option<PathBuf> {
-    let given = std::env::var_os("SYSTOLE_CONFORMANCE").map(PathBuf::from);
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .ancestors()
-        .map(|folder| folder.join("shared/conformance/scheduler/cases"));
-    given
-        .into_iter()
-        .chain(beside)
-        .find(|folder| folder.join("cases.json").exists())
 }
 
 /// Name and CIB of every recorded case, by name. What is no XML has nothing to be the same as.

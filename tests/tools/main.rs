@@ -12,6 +12,9 @@
 //! SYSTOLE_GAPS=write cargo test --test tools     write the lists anew
 //! ```
 
+#[path = "../support/fixtures.rs"]
+mod fixtures;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -23,18 +26,16 @@ type Results = BTreeMap<String, BTreeMap<String, bool>>;
 
 fn main() -> ExitCode {
     let arguments = Arguments::from_args();
-    let Some(checker) = checker() else {
-        eprintln!("skipped: no recorded cases (shared/conformance/tools) beside the project");
+    let Some(checker) = fixtures::tool_cases().map(|folder| folder.join("check")) else {
         return ExitCode::SUCCESS;
     };
-    if !python()
-        .arg("--version")
-        .output()
-        .is_ok_and(|it| it.status.success())
-    {
-        eprintln!("skipped: the recorded cases are compared by a program that needs python3");
-        // Where everything must be there, a test that is left out is a failure.
-        return ExitCode::from(u8::from(std::env::var_os("CI").is_some()));
+    let version = python().arg("--version").output();
+    let has_python = version.is_ok_and(|it| it.status.success());
+    if !fixtures::require(
+        has_python,
+        "comparing the recorded tool calls needs python3",
+    ) {
+        return ExitCode::SUCCESS;
     }
     let results = results(&checker);
     if std::env::var_os("SYSTOLE_GAPS").is_some_and(|word| word == "write") {
@@ -76,19 +77,6 @@ fn main() -> ExitCode {
         all.count()
     );
     conclusion.exit_code()
-}
-
-/// The program that compares: named by SYSTOLE_CONFORMANCE_TOOLS, or in `shared` beside the project.
-fn checker() -> Option<PathBuf> {
-    let given = std::env::var_os("SYSTOLE_CONFORMANCE_TOOLS").map(PathBuf::from);
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .ancestors()
-        .map(|folder| folder.join("shared/conformance/tools"));
-    given
-        .into_iter()
-        .chain(beside)
-        .map(|folder| folder.join("check"))
-        .find(|program| program.exists())
 }
 
 #[expect(

@@ -106,7 +106,7 @@ fn no_script(stage: &Stage<'_>, anna: &Browser) {
 /// By day and at night, wide and on a phone.
 fn judged(anna: &Browser) {
     let Some(file) = std::env::var_os(AXE) else {
-        return println!("SKIPPED: axe-core: {AXE} does not say where it is");
+        return crate::fixtures::skip(&format!("axe-core: {AXE} does not say where it is"));
     };
     let axe = std::fs::read_to_string(&file).unwrap();
     let judge = "return axe.run(document, { runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa'] }).then((found) =>

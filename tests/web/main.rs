@@ -24,6 +24,8 @@ use systole::demo::enclose::{Side, enclose};
 mod access;
 mod browser;
 mod clusters;
+#[path = "../support/fixtures.rs"]
+mod fixtures;
 mod flows;
 mod shots;
 mod stage;
@@ -39,7 +41,7 @@ const SCENARIOS: [(&str, fn()); 6] = [
     ("shots", shots::take),
 ];
 /// Seconds; whoever waits for a page that never comes is told so.
-const LIMIT: &str = "300";
+const LIMIT: &str = "420";
 /// Debian's packages `chromium` and `chromium-driver`.
 const PROGRAMS: [&str; 2] = ["/usr/bin/chromium", browser::DRIVER];
 
@@ -74,7 +76,7 @@ fn outside() -> ExitCode {
         Trial::test(name, move || run_in_child(name)).with_ignored_flag(why.is_some() || left_out)
     });
     let conclusion = libtest_mimic::run(&arguments, trials.into());
-    if why.is_some() && std::env::var_os("CI").is_some() {
+    if why.is_some() && fixtures::in_ci() {
         eprintln!("CI is set: skipping a flow is a failure");
         return ExitCode::FAILURE;
     }

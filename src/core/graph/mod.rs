@@ -23,24 +23,7 @@ pub use xml::{ReadError, read, write};
 /// The recorded cases beside the project, for tests.
 #[cfg(test)]
 pub(crate) mod tests_support {
-    use std::path::PathBuf;
-
-    /// The folder of cases, or None (said aloud) when this machine has none.
-    pub(crate) fn recorded_cases() -> Option<PathBuf> {
-        let inside = "shared/conformance/scheduler/cases";
-        let given = std::env::var_os("SYSTOLE_CONFORMANCE").map(PathBuf::from);
-        let above = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
-            .ancestors()
-            .map(|folder| folder.join(inside));
-        let found = given
-            .into_iter()
-            .chain(above)
-            .find(|folder| folder.join("cases.json").exists());
-        if found.is_none() {
-            eprintln!("skipped: no recorded cases ({inside}) beside the project");
-        }
-        found
-    }
+    pub(crate) use crate::fixtures::scheduler_cases as recorded_cases;
 
     /// Names of all cases in it.
     pub(crate) fn case_names(folder: &std::path::Path) -> Vec<String> {

@@ -12,14 +12,8 @@ fn read(text: &str) -> Element {
 
 /// A recorded text, when the recorded cases are there.
 fn recorded(name: &str) -> Option<Element> {
-    let path = format!("../shared/conformance/tools/cases/data/{name}.xml");
-    match std::fs::read(&path) {
-        Ok(text) => Some(parse(text, &Limits::CIB).unwrap()),
-        Err(_) => {
-            eprintln!("skipped: {path} is not there");
-            None
-        }
-    }
+    let path = crate::fixtures::tool_cases()?.join(format!("cases/data/{name}.xml"));
+    Some(parse(std::fs::read(path).unwrap(), &Limits::CIB).unwrap())
 }
 
 #[test]

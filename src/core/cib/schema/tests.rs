@@ -3,11 +3,10 @@ use crate::xml::Limits;
 
 #[test]
 fn recorded_cibs_are_valid() {
-    let folder = std::path::Path::new("../shared/conformance/scheduler/cases/xml");
-    let Ok(files) = std::fs::read_dir(folder) else {
-        eprintln!("skipped: {} is not there", folder.display());
+    let Some(cases) = crate::fixtures::scheduler_cases() else {
         return;
     };
+    let files = std::fs::read_dir(cases.join("xml")).unwrap();
     let mut wrong = Vec::new();
     for file in files.map(|file| file.unwrap().path()) {
         let cib = Cib::parse(std::fs::read(&file).unwrap(), &Limits::CIB).unwrap();

@@ -38,11 +38,10 @@ fn one(schema: &str, section: &str, content: &str) -> String {
 
 #[test]
 fn recorded_cibs_upgrade_and_stay_valid() {
-    let folder = std::path::Path::new("../shared/conformance/scheduler/cases/xml");
-    let Ok(files) = std::fs::read_dir(folder) else {
-        eprintln!("skipped: {} is not there", folder.display());
+    let Some(cases) = crate::fixtures::scheduler_cases() else {
         return;
     };
+    let files = std::fs::read_dir(cases.join("xml")).unwrap();
     for file in files.map(|file| file.unwrap().path()) {
         let old = parse(std::fs::read(&file).unwrap(), &Limits::CIB).unwrap();
         let new = latest(&old).unwrap();

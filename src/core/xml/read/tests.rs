@@ -133,11 +133,10 @@ fn bounds_hold() {
 
 #[test]
 fn reads_every_recorded_cib() {
-    let folder = std::path::Path::new("../shared/conformance/scheduler/cases/xml");
-    let Ok(files) = std::fs::read_dir(folder) else {
-        eprintln!("skipped: {} is not there", folder.display());
+    let Some(cases) = crate::fixtures::scheduler_cases() else {
         return;
     };
+    let files = std::fs::read_dir(cases.join("xml")).unwrap();
     for file in files.map(|file| file.unwrap().path()) {
         let e = parse(std::fs::read(&file).unwrap(), &Limits::CIB)
             .unwrap_or_else(|error| panic!("{}: {error}", file.display()));

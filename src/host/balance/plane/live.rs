@@ -12,6 +12,7 @@ use super::{Plane, Roles, SyncDaemon, Wanted};
 use crate::balance::table::{
     Flags, Front, Method, Persistence, Protocol, Scheduler, Server, Table, Timeouts,
 };
+use crate::fixtures::skip;
 use crate::process::{self, How, Spec};
 
 const VIP: &str = "192.0.2.100";
@@ -22,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 fn alone<F: Future<Output = ()>>(test: impl FnOnce() -> F + Send + 'static) {
     let thread = std::thread::spawn(move || {
         if let Err(error) = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET) {
-            println!("skipped: a network namespace needs root ({error})");
+            skip(&format!("a network namespace needs root ({error})"));
             return;
         }
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -310,7 +311,7 @@ fn every_scheduler_finds_the_server_over_both_families() {
                         .iter()
                         .any(|m| e.to_string().contains(&format!("no scheduler {m}"))) =>
                 {
-                    println!("skipped: {e}");
+                    skip(&e.to_string());
                     continue;
                 }
                 Err(e) => panic!("{scheduler:?}: {e}"),
@@ -359,7 +360,7 @@ fn ipvsadm_sees_what_was_meant() {
     alone(|| async {
         let plane = Plane::find(Wanted::Auto).await.unwrap();
         if plane.name() != "ipvs" {
-            println!("skipped: this kernel has no IPVS");
+            skip("this kernel has no IPVS");
             return;
         }
         let mut table = table(&[3, 0]);
@@ -527,7 +528,7 @@ async fn ask(clients: &mut [Client]) -> Vec<String> {
 #[test]
 fn with_direct_routing_servers_answer_clients_themselves() {
     let Some((_switch, [director, client, _one, _two])) = lan(2) else {
-        println!("skipped: a network namespace needs root");
+        skip("a network namespace needs root");
         return;
     };
     director.shell("ip address add 10.9.0.100/24 dev eth0".to_owned());
@@ -552,7 +553,7 @@ fn with_direct_routing_servers_answer_clients_themselves() {
 #[test]
 fn another_director_goes_on_with_connections_that_are_spread_by_hash() {
     let Some((_switch, [old, new, client, _one, _two])) = lan(2) else {
-        println!("skipped: a network namespace needs root");
+        skip("a network namespace needs root");
         return;
     };
     let count = std::env::var("CONNECTIONS").map_or(50, |n| n.parse().unwrap());
@@ -576,7 +577,7 @@ fn another_director_goes_on_with_connections_that_are_spread_by_hash() {
 #[test]
 fn another_director_goes_on_with_connections_that_it_was_told_of() {
     let Some((_switch, [old, new, client, _one, _two])) = lan(2) else {
-        println!("skipped: a network namespace needs root");
+        skip("a network namespace needs root");
         return;
     };
     let mut table = direct([4, 5]);
@@ -598,7 +599,7 @@ fn another_director_goes_on_with_connections_that_it_was_told_of() {
             plane.shares().then(|| shared.unwrap())
         });
         if shared.is_none() {
-            println!("skipped: this kernel has no IPVS");
+            skip("this kernel has no IPVS");
             return;
         }
     }

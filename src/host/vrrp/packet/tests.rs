@@ -1,8 +1,6 @@
 //! Frames that keepalived sent, read, and written again from its configuration. Some are here; all that were recorded lie beside the
 //! project, and are left out aloud where they are missing.
 
-use std::path::Path;
-
 use proptest::prelude::*;
 
 use super::*;
@@ -134,11 +132,10 @@ fn own_frames_are_read_and_written() {
 
 #[test]
 fn recorded_frames_are_read_and_written() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/conformance/vrrp");
-    let Ok(files) = std::fs::read_dir(&dir) else {
-        println!("SKIPPED: there are no recorded frames in {}", dir.display());
+    let Some(dir) = crate::fixtures::shared("conformance/vrrp") else {
         return;
     };
+    let files = std::fs::read_dir(dir).unwrap();
     let mut count = 0;
     for file in files.map(|file| file.unwrap().path()) {
         if file.extension().is_none_or(|kind| kind != "hex") {
