@@ -19,6 +19,7 @@
     reason = "a test program of its own: it prints its results and starts what it tests"
 )]
 
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Failed, Trial};
@@ -26,6 +27,8 @@ use systole::demo::enclose::{Side, enclose};
 
 mod agents;
 mod crmsh;
+#[path = "../support/fixtures.rs"]
+mod fixtures;
 mod lab;
 mod operator;
 mod pcs;
@@ -45,10 +48,6 @@ fn scenarios() -> Vec<Scenario> {
         operator::SCENARIOS,
     ]
     .concat()
-}
-
-fn in_ci() -> bool {
-    std::env::var_os("CI").is_some()
 }
 
 fn main() -> ExitCode {
@@ -85,7 +84,7 @@ fn outside() -> ExitCode {
         trials.push(trial.with_ignored_flag(why.is_some()));
     }
     let conclusion = libtest_mimic::run(&arguments, trials);
-    if skipped && in_ci() {
+    if skipped && fixtures::in_ci() {
         eprintln!("CI is set: skipping a session is a failure");
         return ExitCode::FAILURE;
     }
@@ -105,7 +104,11 @@ fn missing(programs: &str) -> Option<&str> {
 fn run_in_child(name: &str) -> Result<(), Failed> {
     let me = std::env::current_exe()?;
     let mut child = Command::new(me);
-    child.env(SCENARIO, name);
+    // Clients leave files in their working directory: crmsh's `wait_for_startup` creates `1`.
+    // It is world-readable because agents change to other users.
+    let directory = tempfile::tempdir()?;
+    std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o755))?;
+    child.env(SCENARIO, name).current_dir(directory.path());
     if std::env::var_os("SYSTOLE_HOLD").is_some() {
         // Somebody looks on.
         return match child.status()?.success() {

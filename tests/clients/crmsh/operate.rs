@@ -408,6 +408,8 @@ fn agents(s: &mut Session<'_>) {
 
 fn tickets(s: &mut Session<'_>) {
     s.step("cluster wait_for_startup 10", succeeds);
+    // crmsh mistypes a redirection there and loses the exit status of this command.
+    s.shell("crm_mon -bD1", succeeds);
     s.step(
         "-F site ticket grant ticketA",
         has("//tickets/ticket_state[@id='ticketA' and @granted='true']"),
