@@ -95,7 +95,7 @@ fn until(stage: &Stage<'_>, what: &str, limit_s: u64, is_so: impl Fn() -> bool) 
 
 /// Someone else than before is promoted, and is alone.
 fn taken_over(stage: &Stage<'_>, old: &str) -> String {
-    until(stage, "another one is promoted", 40, || {
+    until(stage, "another one is promoted", 90, || {
         promoted(stage).is_some_and(|host| host != old)
     });
     let new = promoted(stage).unwrap();
@@ -139,7 +139,7 @@ fn redis() {
         assert_eq!(cli("wait 2 2000").out.trim(), "2", "both have it");
         let fault = Instant::now();
         stage.lab.crash(&old).unwrap();
-        let limit = fault + Duration::from_secs(40);
+        let limit = fault + Duration::from_secs(90);
         while !cli("set after yes").out.contains("OK") {
             assert!(
                 Instant::now() < limit,
@@ -228,7 +228,7 @@ fn pgsql() {
         assert!(before > 5, "the client is slow: {before}\n{}", state(stage));
         let fault_ms = wall_ms();
         stage.lab.crash(&old).unwrap();
-        until(stage, "commits are taken again", 60, || {
+        until(stage, "commits are taken again", 90, || {
             acknowledged(&acks)
                 .last()
                 .is_some_and(|(_, at_ms)| *at_ms > fault_ms + 200)

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::lab::Lab;
+use super::lab::{LONG, Lab};
 
 /// The page that a new user reads first.
 const PAGE: &str = include_str!("../../docs/first-cluster.md");
@@ -13,6 +13,9 @@ const PAGE: &str = include_str!("../../docs/first-cluster.md");
 pub(crate) const HOSTS: [&str; 3] = ["host1", "host2", "host3"];
 /// The address in the guide.
 pub(crate) const ADDRESS: &str = "192.0.2.100";
+
+/// The stop timeout of the database. Without fencing, its recovery waits this long after the lease.
+pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(100);
 
 pub(crate) struct Cluster {
     lab: Lab,
@@ -59,6 +62,13 @@ impl Cluster {
         self.until(asked, &line)
     }
 
+    /// Waits until `asked` reports the database running on a machine other than `lost`.
+    pub(crate) fn await_takeover(&self, lost: &str, asked: &str) {
+        let locate = "crm_resource --locate -r db";
+        let line = format!("! {locate} | grep -q {lost} && {locate} | grep -q running");
+        self.until_within(asked, &line, LONG + 2 * STOP_TIMEOUT);
+    }
+
     /// Waits until all machines are members that are there, and nothing is left to do.
     pub(crate) fn settle(&self) {
         for host in HOSTS {
@@ -99,7 +109,12 @@ pub(crate) fn found(lab: &Lab) {
     );
 }
 
-/// The package that is tried: one that was made before, or this build in one.
+/// Whether [`package`] contains an optimized program.
+pub(crate) fn has_release_package() -> bool {
+    std::env::var_os("SYSTOLE_PACKAGES").is_some() || crate::fixtures::in_ci()
+}
+
+/// The package under test: a prebuilt one, else in CI a release build, else this debug build.
 pub(crate) fn package() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let dir = match std::env::var_os("SYSTOLE_PACKAGES") {
@@ -112,8 +127,10 @@ pub(crate) fn package() -> PathBuf {
         }
         None => {
             let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("packages");
+            let debug = ["--program", env!("CARGO_BIN_EXE_systole")];
             let build = Command::new(root.join("src/packages/build"))
-                .args(["--only", "deb", "--program", env!("CARGO_BIN_EXE_systole")])
+                .args(["--only", "deb"])
+                .args(debug.iter().filter(|_| !has_release_package()))
                 .arg(&dir)
                 .output()
                 .expect("it starts");

@@ -101,10 +101,7 @@ fn shared_disk(cluster: &Cluster) {
         &host,
         &format!("! grep -q {boot} /proc/sys/kernel/random/boot_id"),
     );
-    cluster.until(
-        other,
-        &format!("! crm_resource --locate -r db | grep -q {host} && crm_resource --locate -r db | grep -q running"),
-    );
+    cluster.await_takeover(&host, other);
     let history = cluster.run(other, &format!("stonith_admin --history {host}"));
     assert!(history.contains("last successful"), "{history}");
     cluster.power("plug", &[&host]);

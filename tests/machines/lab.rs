@@ -88,6 +88,11 @@ impl Lab {
 
     /// Waits until a line succeeds on a machine, whatever happens to it meanwhile.
     pub(crate) fn until(&self, host: &str, line: &str) -> String {
+        self.until_within(host, line, LONG)
+    }
+
+    /// The same with another time limit.
+    pub(crate) fn until_within(&self, host: &str, line: &str, limit: Duration) -> String {
         let began = Instant::now();
         loop {
             // A machine that is just going down never answers.
@@ -96,8 +101,8 @@ impl Lab {
                 return said.trim().to_owned();
             }
             assert!(
-                began.elapsed() < LONG,
-                "{host}: {line}: not within {LONG:?}\n{said}\n{}",
+                began.elapsed() < limit,
+                "{host}: {line}: not within {limit:?}\n{said}\n{}",
                 self.console(host)
             );
             std::thread::sleep(Duration::from_millis(500));

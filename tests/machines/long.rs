@@ -64,7 +64,7 @@ fn cable(cluster: &Cluster) {
     let host = cluster.host_of("db", HOSTS[0]);
     let other = HOSTS.iter().find(|other| **other != host).unwrap();
     cluster.power("unplug", &[&host]);
-    cluster.until(other, &format!("! crm_resource --locate -r db | grep -q {host} && crm_resource --locate -r db | grep -q running"));
+    cluster.await_takeover(&host, other);
     // Nobody else may have it before it is gone here.
     cluster.run(
         &host,

@@ -1,8 +1,9 @@
 //! Real machines: Debian with systemd, a disk and a watchdog card, emulated. They install the package, found a cluster by the
 //! letter of the guide, and then what happens to machines happens to them. What counts is what happens, not how fast.
 //!
-//! The short set runs by default, all of it with `SYSTOLE_MACHINES=all`. `SYSTOLE_PACKAGES` names a folder with packages; without
-//! it they are made of this build. Skipped aloud where machines can't be emulated.
+//! The short set runs by default, all of it with `SYSTOLE_MACHINES=all`. `SYSTOLE_PACKAGES` names a folder with release
+//! packages. Without it CI builds them; elsewhere this debug build is packaged, and tests for which it is too slow are ignored.
+//! Skipped aloud where machines can't be emulated.
 
 #![allow(
     clippy::print_stdout,
@@ -21,6 +22,8 @@ use libtest_mimic::{Arguments, Trial};
 mod balance;
 mod cluster;
 mod fencing;
+#[path = "../support/fixtures.rs"]
+mod fixtures;
 mod lab;
 mod long;
 #[path = "../suite/released.rs"]
@@ -33,6 +36,14 @@ use cluster::Cluster;
 /// A test gets a cluster in which all is well, and leaves it so.
 type Test = (&'static str, fn(&Cluster));
 
+/// Tests that reinstall the package under a running daemon. An emulated debug build restarts too slowly for its lease.
+const NEED_RELEASE: [&str; 3] = [
+    "an_upgrade_touches_no_resource",
+    "a_package_leaves_data_and_takes_them_when_purged",
+    "the_package_takes_over_from_a_first_release_installed_by_hand",
+];
+const WITH_RELEASE: &str = "src/packages/build --only deb && SYSTOLE_PACKAGES=target/packages cargo test --test virtual_machines";
+
 /// One cluster for all: a machine takes half a minute to boot.
 static CLUSTER: Mutex<Option<Cluster>> = Mutex::new(None);
 
@@ -40,11 +51,7 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     arguments.test_threads = Some(1);
     if let Some(why) = missing() {
-        if std::env::var("CI").is_ok_and(|ci| ci == "true") {
-            eprintln!("CI=true, and no machine can be emulated: {why}");
-            return ExitCode::FAILURE;
-        }
-        println!("SKIPPED: no machine can be emulated: {why}");
+        fixtures::require(false, &format!("no machine can be emulated: {why}"));
         return ExitCode::SUCCESS;
     }
     let all = std::env::var("SYSTOLE_MACHINES").is_ok_and(|set| set == "all");
@@ -61,12 +68,17 @@ fn main() -> ExitCode {
     });
     let own = [pacemaker, keepalived].into_iter().filter(|_| all);
     let trials = short::TESTS.iter().chain(more).map(|&(name, test)| {
+        let is_ignored = NEED_RELEASE.contains(&name) && !cluster::has_release_package();
+        if is_ignored && !arguments.list {
+            fixtures::skip(&format!("{name} needs a release package: {WITH_RELEASE}"));
+        }
         Trial::test(name, move || {
             let mut cluster = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner);
             let cluster = cluster.get_or_insert_with(Cluster::found);
             test(cluster);
             Ok(())
         })
+        .with_ignored_flag(is_ignored)
     });
     let conclusion = libtest_mimic::run(&arguments, own.chain(trials).collect());
     drop(

@@ -1,7 +1,7 @@
 //! What happens to every machine sooner or later.
 
 use super::Test;
-use super::cluster::{ADDRESS, Cluster, HOSTS};
+use super::cluster::{ADDRESS, Cluster, HOSTS, STOP_TIMEOUT};
 
 pub(crate) const TESTS: &[Test] = &[
     (
@@ -24,7 +24,7 @@ pub(crate) fn database(cluster: &Cluster) {
     }
     cluster.run(
         HOSTS[0],
-        "crm configure primitive db systemd:postgresql@15-main op start timeout=300s op stop timeout=300s op monitor interval=20s timeout=100s; crm configure group pg vip db",
+        &format!("crm configure primitive db systemd:postgresql@15-main op start timeout=300s op stop timeout={}s op monitor interval=20s timeout=100s; crm configure group pg vip db", STOP_TIMEOUT.as_secs()),
     );
 }
 
@@ -54,7 +54,7 @@ fn power_cut(cluster: &Cluster) {
     answers(cluster, &lost);
     cluster.power("cut", &[&lost]);
     let other = HOSTS.iter().find(|host| **host != lost).unwrap();
-    cluster.until(other, &format!("! crm_resource --locate -r db | grep -q {lost} && crm_resource --locate -r db | grep -q running"));
+    cluster.await_takeover(&lost, other);
     let host = cluster.host_of("db", other);
     answers(cluster, &host);
     cluster.power("boot", &[&lost]);
@@ -69,7 +69,7 @@ fn reboot(cluster: &Cluster) {
     let ping = cluster.ping(ADDRESS);
     cluster.run(&host, "systemctl reboot --no-block");
     // It has left in good order, so nothing had to be proven, and nothing failed.
-    cluster.until(other, &format!("! crm_resource --locate -r db | grep -q {host} && crm_resource --locate -r db | grep -q running"));
+    cluster.await_takeover(&host, other);
     cluster.until(
         &host,
         &format!("! grep -q {before} /proc/sys/kernel/random/boot_id"),

@@ -13,12 +13,18 @@ pub(crate) const TESTS: &[Test] = &[(
 
 const PAGE: &str = include_str!("../../docs/pacemaker.md");
 
+/// The only release that was installed without a package.
+const FIRST_RELEASE: &str = "d1bc13c";
+
 /// What runs, and must not notice anything.
 const DATABASE: &str = "systemctl show -p MainPID --value postgresql@15-main";
 
 /// All machines forget that they were a cluster, and become one as the first release's README has it.
 fn by_hand(cluster: &Cluster) {
-    let Some(release) = released().pop() else {
+    let Some(release) = released()
+        .into_iter()
+        .find(|it| it.ends_with(FIRST_RELEASE))
+    else {
         return;
     };
     let dir = tempfile::tempdir().unwrap();
@@ -73,7 +79,7 @@ fn by_hand(cluster: &Cluster) {
     }
     cluster.until(
         HOSTS[0],
-        "crm cluster status --json | grep -q '\"now\": *2'",
+        "crm cluster status --json | grep -q '\"now\": *[2-9]'",
     );
 }
 

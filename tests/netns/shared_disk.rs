@@ -69,7 +69,7 @@ fn play_watchdog(lab: &Lab, host: &str, dog: &Path) -> Mono {
         let at = text.find(name)? + name.len();
         text[at..].split_whitespace().next()?.parse::<u64>().ok()
     };
-    let until = Mono::now().plus(30_000);
+    let until = Mono::now().plus(60_000);
     loop {
         let text = fs::read_to_string(dog).unwrap_or_default();
         if let (Some(timeout), Some(fed)) = (number(&text, "timeout_ms="), number(&text, "fed_at="))

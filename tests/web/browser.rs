@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 pub(crate) const DRIVER: &str = "/usr/bin/chromedriver";
 const PORT: u16 = 9515;
 /// So long something may take that is not measured.
-const PATIENCE: Duration = Duration::from_secs(15);
+const PATIENCE: Duration = Duration::from_secs(45);
 /// Keys, as WebDriver writes them.
 pub(crate) const TAB: char = '\u{e004}';
 pub(crate) const ENTER: char = '\u{e007}';

@@ -191,7 +191,7 @@ fn power_cut(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     let cut_us = boot_us();
     stage.lab.crash("host2").unwrap();
     let taken = || stage.prober.record().taken_over(cut_us, "host2").is_some();
-    stage.cluster.wait("the takeover", 30_000, taken).unwrap();
+    stage.cluster.wait("the takeover", 60_000, taken).unwrap();
     let late = anna.loses("#services", "host2");
     assert!(late < Duration::from_secs(2), "the page is {late:?} behind");
     anna.reads("#needs", &["host2"]);

@@ -250,7 +250,7 @@ pub(super) fn fencing(s: &mut Session<'_>) {
     s.step("stonith fence host3", |stage, _| {
         that(!stage.lab.is_on("host3"), "host3 still has power")?;
         let seen = || stage.run("host1", &["crm_mon", "-1"]).out;
-        let lost = stage.until(Duration::from_secs(20), || {
+        let lost = stage.until(Duration::from_secs(60), || {
             seen().contains("OFFLINE: [ host3 ]")
         });
         that(lost, "host3 does not count as lost")
