@@ -130,6 +130,21 @@ impl<'a> Owner<'a> {
         })
     }
 
+    /// Whether the node is the target of a migration that it has not taken over yet.
+    pub(crate) fn is_incoming(self) -> bool {
+        self.undertaking().is_none() && self.is_pending()
+    }
+
+    /// Whether that target's guard stops feeding its watchdog when the lease ends.
+    pub(crate) fn resets_on_loss(self) -> bool {
+        self.is_incoming() && self.text("reset-for") == self.text("pending")
+    }
+
+    /// The write by which the target says so.
+    pub(crate) fn promise_reset(self) -> Command {
+        update(key(self.node_id(), self.resource()).with("reset-for", self.text("pending")))
+    }
+
     /// The undertaking, if it is still to be carried out and the cluster can rely on it.
     pub(crate) fn open_undertaking(self) -> Option<Undertaking> {
         self.undertaking().filter(|it| match it.on_loss {
@@ -232,7 +247,7 @@ pub(super) fn release_all(node_id: &str) -> Command {
 pub(super) fn fulfilled_by_watchdog(cib: &Cib, node_id: &str) -> Vec<Command> {
     let is_bound = |owner: &Owner<'_>| {
         let on_loss = owner.undertaking().map(|it| it.on_loss);
-        matches!(on_loss, Some(OnLoss::Stop | OnLoss::Demote))
+        matches!(on_loss, Some(OnLoss::Stop | OnLoss::Demote)) || owner.resets_on_loss()
     };
     let bound = owners_on(cib, node_id).filter(is_bound);
     bound.map(Owner::fulfilled).collect()

@@ -4,7 +4,7 @@
 //! every undertaking that is recorded or on its way there. A stricter one takes effect before it is
 //! written, a weaker one after.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -25,6 +25,9 @@ pub struct StopStep {
     pub demote_ms: u64,
     /// Timeout of its stop operation.
     pub stop_ms: u64,
+    /// It is migrating to this node and may arrive after any stop, so only a reset ends it.
+    #[serde(default)]
+    pub is_incoming: bool,
 }
 
 /// The steps by resource, without instance numbers.
@@ -46,7 +49,11 @@ impl Planner {
     pub(super) fn review(&mut self, cib: &Cib, node_id: &str) -> bool {
         let wanted = self.rules.undertakings(&self.local);
         let mut recorded: BTreeMap<RscId, Undertaking> = BTreeMap::new();
+        let mut incoming = BTreeSet::new();
         for owner in ownership::owners_on(cib, node_id) {
+            if owner.is_incoming() {
+                incoming.insert(owner.base());
+            }
             if let Some(new) = owner.undertaking() {
                 let entry = recorded.entry(owner.base().into());
                 entry
@@ -70,6 +77,7 @@ impl Planner {
                 after: rule.after.iter().cloned().collect(),
                 demote_ms: rule.demote_ms,
                 stop_ms: rule.stop_ms,
+                is_incoming: incoming.contains(id.as_str()),
             };
             let strictest = all.into_iter().flatten().reduce(Undertaking::strictest);
             plan.extend(strictest.map(|it| (id.clone(), step(it))));
@@ -81,6 +89,7 @@ impl Planner {
                 after: Vec::new(),
                 demote_ms: undertaking.budget_ms,
                 stop_ms: undertaking.budget_ms,
+                is_incoming: false,
             };
             plan.insert(id, step);
         }
@@ -103,6 +112,10 @@ impl Planner {
             // The guard can stop only what the executor has told it about.
             let is_guarded = self.local.contains_key(&RscId::from(owner.resource()));
             let id = RscId::from(owner.base());
+            let is_expected = self.plan.get(&id).is_some_and(|step| step.is_incoming);
+            if is_expected && owner.is_incoming() && !owner.resets_on_loss() {
+                commands.push(owner.promise_reset());
+            }
             let Some(wanted) = wanted.get(&id).copied().filter(|_| is_guarded) else {
                 continue;
             };

@@ -155,7 +155,9 @@ impl Watch {
 
     /// Whether the watchdog is fed: while the lease lasts, or nothing runs that must end with it.
     pub(in crate::daemon) fn may_feed(&self, now: Mono) -> bool {
-        now < self.lease_until || self.keep || self.bound().next().is_none()
+        let is_idle =
+            || self.bound().next().is_none() && !self.plan.values().any(|step| step.is_incoming);
+        now < self.lease_until || self.keep || is_idle()
     }
 
     fn step(&self, rsc: &RscId) -> Option<&StopStep> {

@@ -137,6 +137,7 @@ fn step(rsc: &str, on_loss: OnLoss, budget_ms: u64, short_lease_ms: Option<u64>)
         after: Vec::new(),
         demote_ms: 20_000,
         stop_ms: 20_000,
+        is_incoming: false,
     };
     Word::Step(rsc.into(), Some(step))
 }
@@ -219,4 +220,19 @@ fn a_new_guard_meets_the_deadlines_of_one_that_was_killed() {
     assert_eq!(second.tasks(Mono(6_000)), first.tasks(Mono(6_000)));
     journal.remove();
     assert!(!Journal::exists(dir.path()));
+}
+
+#[test]
+fn the_target_of_a_migration_starves_its_watchdog_though_nothing_runs() {
+    let Word::Step(rsc, Some(settled)) = step("vm", OnLoss::Stop, 20_000, None) else {
+        unreachable!();
+    };
+    let incoming = StopStep {
+        is_incoming: true,
+        ..settled.clone()
+    };
+    let mut watch = watching([Word::Step(rsc.clone(), Some(incoming))]);
+    assert!(watch.may_feed(Mono(5_999)) && !watch.may_feed(Mono(6_000)));
+    watch.hear(Mono(2_000), Word::Step(rsc, Some(settled)));
+    assert!(watch.may_feed(Mono(6_000)));
 }
