@@ -59,8 +59,8 @@ pub(super) struct Service {
     pub(super) guests: guests::Guests,
     /// Shared disks by which this node is fenced.
     pub(super) disks: crate::sbd::Health,
-    /// How long a lease lasts.
-    pub(super) lease_ms: u64,
+    /// The durations of this node's timing profile.
+    pub(super) timing: crate::presence::Timing,
 }
 
 #[async_trait::async_trait]

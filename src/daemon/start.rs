@@ -249,7 +249,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
             executor.place().secrets.clone(),
         ),
         disks: crate::sbd::Health::new(config.sbd.clone().unwrap_or_default().devices),
-        lease_ms: timing.presence.lease_ms,
+        timing: timing.presence,
     });
     let for_remotes =
         remote::serve_tools(Arc::clone(&service), config.admin_group.clone(), asked_in);

@@ -21,7 +21,7 @@ const ADDRESS_MS: (u64, u64) = (140, 10);
 
 /// Agents whose resources are kernel state or children of another daemon, whatever helper
 /// processes they leave in our cgroup.
-const NEVER_CONTAINED: [&str; 17] = [
+pub(crate) const NEVER_CONTAINED: [&str; 17] = [
     "docker",
     "docker-compose",
     "drbd",

@@ -11,6 +11,7 @@ pub(crate) mod explain;
 pub(crate) mod forecast;
 pub(crate) mod service;
 pub(crate) mod shots;
+pub(crate) mod takeover;
 pub(crate) mod trouble;
 pub(crate) mod underway;
 pub(crate) mod votes;

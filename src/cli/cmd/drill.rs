@@ -11,6 +11,7 @@ use crate::{
         admin::{cluster::cluster_status, facts::facts_of},
         analysis::{
             forecast::{self, Fate, Verdict, away, fate_text, list},
+            takeover::{self, Wait},
             votes::Votes,
         },
         args::Drill,
@@ -100,7 +101,10 @@ pub(crate) fn verdicts(
     let failures = wanted(&facts, &votes, loss)?;
     failures
         .iter()
-        .map(|failure| forecast::drill(cib.root(), failure, &input))
+        .map(|failure| {
+            let waits = takeover::waits(cib, &facts, cluster.as_ref(), &failure.nodes);
+            forecast::drill(cib.root(), failure, &input).map(|it| Verdict { waits, ..it })
+        })
         .collect::<Result<_, _>>()
         .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))
 }
@@ -194,6 +198,7 @@ fn as_text(verdict: &Verdict) -> String {
             away(verdict, rsc)
         ));
     }
+    out.push_str(&waits_text(verdict));
     if verdict.fates.is_empty() {
         out.push_str("  nothing runs that could be lost\n");
     }
@@ -201,6 +206,25 @@ fn as_text(verdict: &Verdict) -> String {
         out.push_str(&format!("  left on {node}: {what} {left} of {all}\n"));
     }
     out
+}
+
+/// When recovery begins, for the resources that need it.
+fn waits_text(verdict: &Verdict) -> String {
+    let mut by_wait: std::collections::BTreeMap<Wait, Vec<&str>> = Default::default();
+    for (rsc, fate) in &verdict.fates {
+        let is_recovered = matches!(fate, Fate::Moves { .. } | Fate::Promotes { .. });
+        if let Some(wait) = verdict.waits.get(rsc).filter(|_| is_recovered) {
+            by_wait.entry(*wait).or_default().push(rsc);
+        }
+    }
+    let line = |(wait, names): (Wait, Vec<&str>)| {
+        format!(
+            "  recovery of {} begins {}\n",
+            names.join(", "),
+            wait.text()
+        )
+    };
+    by_wait.into_iter().map(line).collect()
 }
 
 /// For programs.
@@ -225,6 +249,8 @@ pub(crate) fn as_json(verdict: &Verdict) -> Value {
             "expected_ms": it.and_then(|it| it.ms),
             "all_times_known": it.map(|it| it.known),
             "worst_ms": it.map(|it| it.worst_ms),
+            "wait_ms": verdict.waits.get(rsc).and_then(|wait| wait.ms()),
+            "wait_for": verdict.waits.get(rsc).map(|wait| wait.kind()),
         })
     };
     json!({

@@ -16,7 +16,7 @@ use crate::{
             cluster::{coordinator, quorate},
             facts::facts_of,
         },
-        analysis::trouble,
+        analysis::{takeover, trouble},
         args::{Status, StatusWord},
         failure::Failure,
         shell::Shell,
@@ -274,8 +274,11 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         let watchdog = show::LocalWatchdog::of(cluster).and_then(|it| it.problem());
         lines.extend(watchdog.map(|text| format!("  * {text}")));
         lines.extend(in_vain(cluster).map(|text| format!("  * {text}")));
+        let failure = cluster.more["coordinator"]["plan_failure"].as_str();
+        lines.extend(failure.map(|why| format!("  * POLICY ENGINE FAILED on this node: {why}")));
         lines.push(format!("  * {}", votes(cluster)));
     }
+    lines.extend(takeover::blocked(cib).iter().map(|it| format!("  * {it}")));
     if let Some(line) = protected(cib, facts) {
         lines.push(format!("  * {line}"));
     }

@@ -38,8 +38,12 @@ impl Service {
         ] {
             queues.add(&[("queue", queue)], waiting as f64);
         }
+        let lease_ms = match state.level() >= crate::raft::Level::OWNERSHIP {
+            true => (self.timing).run_lease_ms(crate::node::loss_timeout_ms(&cib, &self.timing)),
+            false => self.timing.lease_ms,
+        };
         let mut families = counts::read();
-        families.push(lease.with(&[], self.lease_ms as f64 / 1000.0));
+        families.push(lease.with(&[], lease_ms as f64 / 1000.0));
         families.push(queues);
         families.extend(self.disks.families());
         let guard = self.feeder.lock().expect("no panic while held").guard_pid();

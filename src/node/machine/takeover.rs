@@ -9,6 +9,7 @@ use crate::cib::config::options;
 use crate::cib::status::node_state::{NodeState, Place};
 use crate::cib::status::record;
 use crate::cib::{Cib, Command};
+use crate::clock::Mono;
 use crate::coordinator::{self, Authority, WriteId, ownership};
 use crate::node::devices;
 use crate::node::stop_plan::Planner;
@@ -217,7 +218,7 @@ impl Machine {
         }
         for proof in &now.presence.lapses {
             let until = now.mono.min(proof.valid_until);
-            let passed = |since: Option<crate::clock::Mono>| until.0.checked_sub(since?.0);
+            let passed = |since: Option<Mono>| until.0.checked_sub(since?.0);
             let lapse = coordinator::Lapse {
                 unrenewed_ms: passed(proof.unrenewed_since),
                 expired_ms: passed(proof.expires),

@@ -153,34 +153,13 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// Agents of what no process of the node's is: a state of its kernel, or a child of another daemon.
-const OUTLIVING: [&str; 17] = [
-    "docker",
-    "docker-compose",
-    "drbd",
-    "exportfs",
-    "Filesystem",
-    "iSCSILogicalUnit",
-    "iSCSITarget",
-    "LVM",
-    "LVM-activate",
-    "lxc",
-    "mdraid",
-    "nfsserver",
-    "podman",
-    "Raid1",
-    "VirtualDomain",
-    "Xen",
-    "ZFS",
-];
-
 /// A node that is cut off kills what it can't stop in time. What can't be killed either goes on beside its successor.
 fn survivors(patient: &Patient<'_>) -> Vec<Finding> {
     let primitives = patient.facts.rscs.iter().filter(|rsc| rsc.is_primitive());
     let outlives = primitives.filter(|rsc| {
         let agent = super::agent(rsc).unwrap_or_default();
         let kind = agent.rsplit(':').next().unwrap_or_default();
-        OUTLIVING.contains(&kind) && !rsc.flags.removed
+        crate::node::stop_rules::NEVER_CONTAINED.contains(&kind) && !rsc.flags.removed
     });
     outlives
         .map(|rsc| Finding {

@@ -4,6 +4,7 @@
 //! May touch: nothing; pure.
 
 mod balanced;
+mod budgets;
 mod config;
 mod disks;
 mod machines;
@@ -58,6 +59,7 @@ pub(crate) struct Patient<'a> {
 pub(crate) fn examine(patient: &Patient<'_>) -> Vec<Finding> {
     let mut found = config::findings(patient);
     found.extend(watchdog::findings(patient));
+    found.extend(budgets::findings(patient));
     found.extend(machines::findings(patient));
     found.extend(disks::findings(patient));
     found.extend(balanced::findings(patient));

@@ -89,6 +89,8 @@ pub(crate) struct Verdict {
     pub(crate) fenced: Vec<String>,
     /// What is left of capacities, where they count.
     pub(crate) capacity: Vec<Left>,
+    /// When the recovery of each primitive on the failed nodes begins.
+    pub(crate) waits: std::collections::BTreeMap<String, crate::cli::analysis::takeover::Wait>,
 }
 
 impl Verdict {
@@ -150,6 +152,7 @@ pub(crate) fn drill(
         interruptions: interruptions_after(&failure.nodes, &standing, &played.rounds, &times),
         fenced: fenced(&played),
         capacity: capacity(&played.last),
+        waits: Default::default(),
     })
 }
 
@@ -177,6 +180,7 @@ fn nothing_left(failure: &Failure, standing: &Standing) -> Verdict {
     let ran = standing.iter().filter(|(_, nodes)| !nodes.is_empty());
     let why = "no node is left".to_owned();
     Verdict {
+        waits: Default::default(),
         failure: failure.clone(),
         fates: ran
             .map(|(rsc, _)| (rsc.clone(), Fate::Lost { why: why.clone() }))
