@@ -66,7 +66,7 @@ pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts:
         env,
         user: alert_user(),
         own: place.own_agents.join("alert"),
-        register: Some(paths.data.join("run/alerts")),
+        register: Some(super::runtime::alert_register(paths)),
     }
 }
 

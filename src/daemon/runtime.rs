@@ -32,6 +32,11 @@ pub(super) fn agent_register(paths: &Paths) -> PathBuf {
     subdirectory(paths, "agents").unwrap_or_else(|| paths.data.join("run/agents"))
 }
 
+/// Where running alert agents are registered.
+pub(super) fn alert_register(paths: &Paths) -> PathBuf {
+    subdirectory(paths, "alerts").unwrap_or_else(|| paths.data.join("run/alerts"))
+}
+
 /// Where the guard keeps its journal. On a disk it keeps none: it must never wait for one.
 pub(super) fn guard_dir(paths: &Paths) -> Option<PathBuf> {
     subdirectory(paths, "guard")

@@ -89,13 +89,13 @@ impl World {
         }
     }
 
-    /// S21: an interruption shorter than the loss timeout stops nothing and fences nobody.
+    /// S16: an interruption shorter than the loss timeout stops nothing and fences nobody.
     pub(super) fn check_needless(&mut self, n: usize, what: &str) {
         let is_calm = self.scenario.takeover == Takeover::Interruptions && self.gone.is_none();
         if is_calm && self.now >= self.faults.from {
             let (node, now) = (n + 1, self.now);
             self.checks.violated(format!(
-                "S21: {what} on h{node} at {now}, after a short interruption"
+                "S16: {what} on h{node} at {now}, after a short interruption"
             ));
         }
     }
