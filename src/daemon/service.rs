@@ -6,6 +6,7 @@ mod cleanup;
 mod door;
 pub(super) mod guests;
 mod inputs;
+mod live_status;
 pub(super) mod measured;
 mod members;
 mod said;

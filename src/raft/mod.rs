@@ -20,6 +20,7 @@ mod membership;
 mod network;
 mod numbered;
 mod order;
+mod ownership;
 mod raise;
 mod records;
 mod snapshot;

@@ -11,6 +11,7 @@ use super::credentials;
 use super::dedup::Dedup;
 use super::history::{History, HistoryEntry};
 use super::level;
+use super::ownership;
 use super::touched::Touched;
 use super::trial::{Trial, WITHIN_S};
 use super::two_node::permitted;
@@ -87,7 +88,8 @@ pub(crate) fn apply(
     let before = state.cib.clone();
     let members = Arc::clone(&state.members);
     let late = write.term.filter(|meant| *meant != term);
-    let (outcome, patch) = match &write.body {
+    let rollback = (write.term.is_none() && state.tracks_ownership()).then(|| state.clone());
+    let (mut outcome, mut patch) = match &write.body {
         // Who led then may know less than what was written since, and what it says may be true no more. // rules/safety S7
         _ if let Some(meant) = late
             && !seeded(Bug::OldTermWrites) =>
@@ -98,6 +100,12 @@ pub(crate) fn apply(
         Body::Cib(command) => apply_cib(state, command),
         Body::Cluster(change) => apply_cluster(state, change),
     };
+    if let Some(rollback) = rollback
+        && ownership::changed(&before, &state.cib)
+    {
+        *state = rollback;
+        (outcome, patch) = (refused(CrmExit::UNSAFE, ownership::PROTECTED.into()), None);
+    }
     let answer = Answer { index, outcome };
     dedup.remember(&write, &answer);
     let change = Change {
@@ -416,6 +424,13 @@ fn remove(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<Patch>)
     if member.role.votes() && voters(state) == 1 {
         let message = format!(
             "`{}` is the last voter of this cluster: to end the cluster, stop it and delete its data",
+            member.name
+        );
+        return (refused(CrmExit::UNSAFE, message), None);
+    }
+    if state.owns_resources(id) {
+        let message = format!(
+            "resources may still be active on `{0}`: if it is powered off, run `crm node clearstate {0}` first",
             member.name
         );
         return (refused(CrmExit::UNSAFE, message), None);

@@ -53,7 +53,6 @@ fn a_configuration_from_elsewhere_leaves_no_member_out() {
                 assert!(Instant::now() < end, "nothing runs: {door} with {nodes:?}");
                 std::thread::sleep(Duration::from_millis(100));
             }
-            // What was replaced had the node's state, too, which is written anew.
             while node.ok("crm_node -l") != "1 n1 member\n" {
                 assert!(Instant::now() < end, "n1 is lost: {door} with {nodes:?}");
                 std::thread::sleep(Duration::from_millis(100));

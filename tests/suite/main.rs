@@ -3,6 +3,7 @@
 
 mod one_node;
 
+mod admission;
 mod agents;
 mod attributes_live;
 mod brought;

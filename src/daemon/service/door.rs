@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Service;
+use super::{Service, live_status};
 use crate::cib::config::members::{self, LeftOut};
 use crate::cib::schema::{self, Measure};
 use crate::cib::status::node_state::NodeState;
@@ -28,6 +28,7 @@ impl Service {
         in_todays_words(command);
         let state = self.raft.local();
         whole_is_valid(command, state.measure())?;
+        live_status::preserve(&state.cib, command)?;
         if may_touch_nodes(command) {
             let running = state.members.values().filter(|m| m.role.runs_resources());
             let running = running.map(|m| (m.id, m.name.clone())).collect();
