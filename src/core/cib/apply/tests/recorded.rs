@@ -5,7 +5,21 @@ use crate::{
     xml::{Element, Limits, digest, parse},
 };
 
-const FOLDER: &str = "../shared/conformance/tools/cases";
+const FOLDER: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../../shared/conformance/tools/cases"
+);
+
+/// Returns the recorded cases. They are not part of the repository, but CI must have them.
+fn cases() -> Option<Vec<serde_json::Value>> {
+    let Ok(cases) = std::fs::read_to_string(format!("{FOLDER}/cibadmin.json")) else {
+        let in_ci = std::env::var("CI").as_deref() == Ok("true");
+        assert!(!in_ci, "CI=true, and {FOLDER} is missing");
+        eprintln!("skipped: {FOLDER} is not there");
+        return None;
+    };
+    Some(serde_json::from_str(&cases).unwrap())
+}
 
 fn text(value: &serde_json::Value) -> Option<String> {
     match value {
@@ -83,11 +97,7 @@ fn command(case: &serde_json::Value) -> Option<Command> {
 
 #[test]
 fn recorded_runs_come_out_the_same() {
-    let Ok(cases) = std::fs::read_to_string(format!("{FOLDER}/cibadmin.json")) else {
-        eprintln!("skipped: {FOLDER} is not there");
-        return;
-    };
-    let cases: Vec<serde_json::Value> = serde_json::from_str(&cases).unwrap();
+    let Some(cases) = cases() else { return };
     let (mut run, mut wrong) = (0, Vec::new());
     for case in &cases {
         let name = case["name"].as_str().unwrap();
@@ -141,11 +151,7 @@ fn recorded_runs_come_out_the_same() {
 
 #[test]
 fn the_recorded_file_digest_is_ours() {
-    let Ok(cases) = std::fs::read_to_string(format!("{FOLDER}/cibadmin.json")) else {
-        eprintln!("skipped: {FOLDER} is not there");
-        return;
-    };
-    let cases: Vec<serde_json::Value> = serde_json::from_str(&cases).unwrap();
+    let Some(cases) = cases() else { return };
     let case = cases
         .iter()
         .find(|case| case["name"] == "cibadmin.digest-calculation")
