@@ -9,6 +9,7 @@ mod inputs;
 mod live_status;
 pub(super) mod measured;
 mod members;
+mod removal;
 mod said;
 mod status;
 
@@ -24,6 +25,7 @@ use super::part;
 use super::shared::{Ask, Shared};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib, Command};
+use crate::node::devices;
 use crate::raft::Raft;
 use crate::rpc::{
     AdminAnswer, AdminCall, AdminRequest, AdminService, Caller, ChangeNotice, Grant, PeerAnswer,
@@ -251,7 +253,7 @@ impl Service {
         }
         let request = self.admit(request)?;
         if let AdminRequest::Remove { node } = &request {
-            self.may_remove(node)?;
+            self.check_removal(node).await?;
         }
         if let AdminRequest::SetAddresses {
             node,
@@ -325,7 +327,7 @@ impl Service {
                     let done = self.raft.peer_is_off(id, &caller.user);
                     done.map_err(|why| (CrmExit::UNSAFE, format!("`{node}`: {why}")))?;
                 } else {
-                    self.may_vouch(&node, id)?;
+                    self.may_vouch(&node, id).await?;
                 }
                 let target = self.name_of(id);
                 let command = fencer::Command::Confirm {
@@ -456,23 +458,6 @@ impl Service {
         NodeName::from(super::route::name_of(&self.raft.local().members, id))
     }
 
-    /// A node that is up is not taken out: what it runs would be nobody's.
-    fn may_remove(&self, node: &str) -> Result<(), Failure> {
-        let id = self.member(node)?;
-        let alive = self
-            .presence
-            .view()
-            .peers
-            .iter()
-            .any(|(p, s, _)| *p == id && matches!(s, presence::PeerState::Alive { .. }));
-        if id == self.me || alive {
-            let cure =
-                "stop its daemon first (`systole stop` there), so that what it runs is moved away";
-            return Err((CrmExit::UNSAFE, format!("`{node}` is up: {cure}")));
-        }
-        Ok(())
-    }
-
     /// The remote node of this name, if there is one; nobody can vouch for the death of one that is connected.
     fn lost_remote(&self, name: &str) -> Result<Option<NodeName>, Failure> {
         let cib = self.view();
@@ -498,11 +483,14 @@ impl Service {
     }
 
     /// Nobody can vouch for the death of a node that is there: what it runs would be started a second time.
-    fn may_vouch(&self, node: &str, id: NodeId) -> Result<(), Failure> {
-        let states = NodeState::all(&self.view());
-        let there = states
+    async fn may_vouch(&self, node: &str, id: NodeId) -> Result<(), Failure> {
+        let cib = self.view();
+        let states = NodeState::all(&cib);
+        let active = states
             .iter()
             .any(|state| state.id == id.to_string() && state.is_active());
+        // Without fencing, a lost node that keeps its resources stays active until it is confirmed.
+        let there = active && (devices::fencing_enabled(&cib) || self.raft.responds(id).await);
         if id == self.me || there {
             let why = format!(
                 "`{node}` is up, and to confirm says that it is certainly off: what it runs would be started elsewhere, too; \

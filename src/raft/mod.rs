@@ -14,6 +14,7 @@ mod foresee;
 mod handle;
 mod history;
 mod level;
+mod liveness;
 mod log;
 mod machine;
 mod membership;

@@ -113,13 +113,7 @@ impl Common {
                 token.map(|token| AdminAnswer::Text(self.written(&token, code)))
             }
             AdminRequest::Remove { node } => self.remove(node).await,
-            AdminRequest::SetRole { node, role } => match find(&self.raft.local(), node) {
-                Ok(id) => {
-                    self.change(ClusterChange::SetRole { id, role: *role })
-                        .await
-                }
-                Err(e) => Err(e),
-            },
+            AdminRequest::SetRole { node, role } => self.set_role(node, *role).await,
             AdminRequest::TwoNode { on } => self.change(ClusterChange::TwoNode { on: *on }).await,
             AdminRequest::Log { last } => Ok(self.log(*last)),
             AdminRequest::Show { number } => self.show(*number),
@@ -245,9 +239,28 @@ impl Common {
     }
 
     async fn remove(&self, node: &str) -> Result<AdminAnswer, Error> {
-        let id = find(&*self.raft.barrier().await?, node)?;
+        let state = self.raft.barrier().await?;
+        let id = find(&state, node)?;
+        self.check_majority_without(&state, id).await?;
         let now_s = clock::wall_s();
         self.change(ClusterChange::Remove { id, now_s }).await
+    }
+
+    async fn set_role(&self, node: &str, role: MemberRole) -> Result<AdminAnswer, Error> {
+        let state = self.raft.barrier().await?;
+        let id = find(&state, node)?;
+        if !role.votes() {
+            self.check_majority_without(&state, id).await?;
+        }
+        self.change(ClusterChange::SetRole { id, role }).await
+    }
+
+    async fn check_majority_without(&self, state: &State, id: NodeId) -> Result<(), Error> {
+        let checked = self.raft.check_majority_without(state, id).await;
+        checked.map_err(|error| Error::Refused {
+            exit: CrmExit::UNSAFE,
+            message: error.to_string(),
+        })
     }
 
     fn log(&self, last: usize) -> AdminAnswer {

@@ -23,3 +23,65 @@ fn pushing_a_cib_saved_before_a_move_keeps_the_live_status() {
     let (ok, text) = cluster.run(3, &["cibadmin", "-R", "-o", "status", "-x", &file]);
     assert!(!ok && text.contains("crm resource refresh"), "{text}");
 }
+
+/// Runs a command that must be rejected, and checks the reason.
+fn rejected(cluster: &Cluster, n: usize, line: &str, reason: &str) {
+    let (ok, text) = cluster.run(n, &line.split(' ').collect::<Vec<_>>());
+    assert!(!ok && text.contains(reason), "{line} on n{n}: {text}");
+}
+
+fn kill(cluster: &mut Cluster, n: usize) {
+    cluster.daemons[n - 1].kill().expect("it is ours");
+    cluster.daemons[n - 1].wait().expect("it is ours");
+}
+
+#[test]
+fn a_running_node_cannot_be_removed_from_any_node() {
+    let cluster = Cluster::start();
+    for (from, node) in (1..=3).flat_map(|from| (1..=3).map(move |node| (from, node))) {
+        rejected(
+            &cluster,
+            from,
+            &format!("crm cluster remove n{node}"),
+            "is up",
+        );
+    }
+}
+
+#[test]
+fn a_lost_node_is_removed_only_after_a_confirmation() {
+    for (options, confirmation) in [
+        ("stonith-enabled=true", "crm node clearstate n3"),
+        ("stonith-enabled=true", "crm cluster remove n3 --yes"),
+        (
+            "stonith-enabled=false no-quorum-policy=freeze",
+            "crm node clearstate n3",
+        ),
+    ] {
+        let mut cluster = Cluster::start();
+        cluster.say(1, &format!("crm -w configure property {options}"));
+        kill(&mut cluster, 3);
+        if options == "stonith-enabled=true" {
+            cluster.eventually("n3 is unclean", |c| {
+                c.say(1, "crm_mon -1").contains("UNCLEAN")
+            });
+        }
+        rejected(
+            &cluster,
+            2,
+            "crm -F cluster remove n3",
+            "crm node clearstate n3",
+        );
+        rejected(
+            &cluster,
+            1,
+            "crm cluster role n2 learner",
+            "would lose quorum",
+        );
+        cluster.say(2, confirmation);
+        if confirmation.contains("clearstate") {
+            cluster.say(2, "crm cluster remove n3");
+        }
+        assert!(!cluster.say(1, "cibadmin -Q -o nodes").contains("n3"));
+    }
+}

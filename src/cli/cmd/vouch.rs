@@ -28,9 +28,20 @@ enum For {
     Removal,
 }
 
+/// The result of asking the operator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Decision {
+    /// It was a dry run.
+    Stop,
+    /// Nobody was asked, or nothing had to be confirmed.
+    Proceed,
+    /// The operator confirmed that a lost node is off.
+    Confirmed,
+}
+
 /// Passes it on to the cluster.
 pub(crate) fn confirm(shell: &mut Shell, node: String, how: &Vouching) -> Result<(), Failure> {
-    if shell.access.live() && !agreed(shell, &node, For::Recovery, how)? {
+    if shell.access.live() && decide(shell, &node, For::Recovery, how)? == Decision::Stop {
         return Ok(());
     }
     shell.pass(AdminRequest::Confirm { node })
@@ -38,20 +49,31 @@ pub(crate) fn confirm(shell: &mut Shell, node: String, how: &Vouching) -> Result
 
 /// Whether a member may be taken out of the cluster now: what a lost one ran is nobody's from then on, and started elsewhere.
 pub(crate) fn may_remove(shell: &mut Shell, node: &str, how: &Vouching) -> Result<bool, Failure> {
-    agreed(shell, node, For::Removal, how)
+    let decision = decide(shell, node, For::Removal, how)?;
+    if decision == Decision::Confirmed {
+        // The cluster removes a lost node only after its fencing has been confirmed.
+        let node = node.to_owned();
+        shell.pass(AdminRequest::Confirm { node })?;
+    }
+    Ok(decision != Decision::Stop)
 }
 
-/// Shows what one vouches for and what follows, and asks, where there is somebody to ask. False if it is not to be done.
-fn agreed(shell: &mut Shell, node: &str, what: For, how: &Vouching) -> Result<bool, Failure> {
+/// Shows what one vouches for and what follows, and asks, where there is somebody to ask.
+fn decide(shell: &mut Shell, node: &str, what: For, how: &Vouching) -> Result<Decision, Failure> {
     let asks = how.ask || (shell.person && !how.yes && !shell.force && !how.dry_run);
-    if !asks && !how.dry_run {
-        return Ok(true);
+    let confirms = how.yes && what == For::Removal;
+    let unasked = match how.dry_run {
+        true => Decision::Stop,
+        false => Decision::Proceed,
+    };
+    if !asks && !confirms && !how.dry_run {
+        return Ok(unasked);
     }
     let (cib, status) = shell.access.whole()?;
     let facts = facts_of(&cib);
     // What is not known here the daemon refuses, with the names of those that are.
     let Some(at) = facts.node_by_name(node) else {
-        return Ok(!how.dry_run);
+        return Ok(unasked);
     };
     let text = match told(&cib, &facts, at, status.as_ref(), what) {
         Ok(text) => text,
@@ -60,15 +82,15 @@ fn agreed(shell: &mut Shell, node: &str, what: For, how: &Vouching) -> Result<bo
             if how.dry_run || what == For::Recovery {
                 shell.say(&known)?;
             }
-            return Ok(!how.dry_run);
+            return Ok(unasked);
         }
     };
     shell.show(&text)?;
     if how.dry_run {
-        return Ok(false);
+        return Ok(Decision::Stop);
     }
-    if shell.ask(&format!("Is {node} off for certain?"))? {
-        return Ok(true);
+    if confirms || shell.ask(&format!("Is {node} off for certain?"))? {
+        return Ok(Decision::Confirmed);
     }
     Err(Failure::new(CrmExit::ERROR, "nothing was done"))
 }

@@ -1,0 +1,53 @@
+//! Preconditions for removing a member. The scheduler forgets a removed node and starts its
+//! resources elsewhere, so they must be known to have stopped.
+
+use std::time::Duration;
+
+use super::Service;
+use crate::cib::status::node_state::NodeState;
+use crate::daemon::outcome::{Failure, unwritten};
+use crate::node::devices;
+use crate::raft::State;
+use crate::terms::{CrmExit, NodeId};
+
+/// How long to wait for a shutdown or a manual fencing confirmation to be recorded.
+const SETTLE: Duration = Duration::from_secs(3);
+
+impl Service {
+    /// Rejects the removal of a node that is neither cleanly shut down nor proven lost.
+    pub(super) async fn check_removal(&self, node: &str) -> Result<(), Failure> {
+        self.raft.barrier().await.map_err(unwritten)?;
+        let id = self.member(node)?;
+        // A peer that was superseded in two-node mode still responds, but takes no part.
+        let superseded = self.raft.two_node().is_some_and(|it| it.peer == id)
+            && !self.raft.voters().iter().any(|set| set.contains(&id))
+            && is_released(&self.raft.local(), id);
+        if !superseded && self.raft.responds(id).await {
+            let hint =
+                "stop its daemon first (`systole stop` there), so that what it runs is moved away";
+            return Err((CrmExit::UNSAFE, format!("`{node}` is up: {hint}")));
+        }
+        let mut state = self.raft.watch();
+        let released = state.wait_for(|state| is_released(state, id));
+        if matches!(tokio::time::timeout(SETTLE, released).await, Ok(Ok(_))) {
+            return Ok(());
+        }
+        let message = format!(
+            "cannot remove `{node}`: resources may still be active on it. Wait until it has been \
+             fenced, or power it off and run `crm node clearstate {node}`"
+        );
+        Err((CrmExit::UNSAFE, message))
+    }
+}
+
+/// Returns whether the replicated state shows that nothing runs on the node.
+fn is_released(state: &State, id: NodeId) -> bool {
+    let status = state.cib.status();
+    let entry = status.and_then(|status| status.child_by_id("node_state", &id.to_string()));
+    // Witnesses have no entry. Without fencing, a node is marked down once its lease has expired.
+    let down = entry.map(NodeState::read).is_none_or(|entry| {
+        entry.expected.as_deref() == Some("down")
+            || !(entry.is_active() || devices::fencing_enabled(&state.cib))
+    });
+    down && !state.owns_resources(id)
+}
