@@ -362,7 +362,8 @@ impl Inner {
         }
         let to = match to {
             Some(to) => to,
-            None => closest(self.me, &metrics)
+            None => self
+                .successor(&metrics)
                 .ok_or_else(|| Error::Refused("there is no other voter to hand over to".into()))?,
         };
         let resigned = Mono::now().plus(RESIGN_MS);
@@ -397,6 +398,21 @@ impl Inner {
         }
     }
 
+    /// Returns the best voter to hand over to: one that responds, keeps its vote and is up to date.
+    fn successor(&self, metrics: &Metrics) -> Option<NodeId> {
+        let replication = metrics.replication.as_ref()?;
+        let voters = metrics.membership_config.membership().get_joint_config();
+        let members = self.state.borrow().members.clone();
+        let (now, lease_ms) = (Mono::now(), self.config.timing.lease_ms);
+        let others = voters.last()?.iter().copied().filter(|id| *id != self.me);
+        others.max_by_key(|id| {
+            let responds = self.acks.of(*id).is_some_and(|at| now.since(at) < lease_ms);
+            let stays = members.get(id).is_some_and(|member| member.role.votes());
+            let matched = replication.get(id).copied().flatten();
+            (responds, stays, matched.map(|at| at.index))
+        })
+    }
+
     /// The first write of a new cluster.
     async fn found(self: Arc<Self>) {
         let config = &self.config;
@@ -416,15 +432,4 @@ impl Inner {
         let write = ClientWrite::cluster(client, seq, change);
         let _ = self.submit(write, 0).await;
     }
-}
-
-/// The voter whose log is closest to the leader's.
-fn closest(me: NodeId, metrics: &Metrics) -> Option<NodeId> {
-    let replication = metrics.replication.as_ref()?;
-    let voters = metrics.membership_config.membership().voter_ids();
-    voters.filter(|id| *id != me).max_by_key(|id| {
-        replication
-            .get(id)
-            .and_then(|at| at.as_ref().map(|at| at.index))
-    })
 }

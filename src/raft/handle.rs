@@ -680,7 +680,8 @@ impl Inner {
                 }
                 Reply::Append(reply)
             }
-            Message::Vote(rpc) if claims(&rpc.vote) => {
+            Message::Vote(mut rpc) if claims(&rpc.vote) => {
+                rpc.last_log_id = self.credited_log(rpc.last_log_id).await;
                 let reply = self.core().vote(rpc).await;
                 if matches!(&reply, Ok(response) if response.vote_granted) {
                     self.promise(from);
@@ -714,7 +715,10 @@ impl Inner {
             Message::Append(_) | Message::Vote(_) | Message::Snapshot(..) => {
                 Reply::Refused(format!("node {from} speaks in another node's name"))
             }
-            Message::WouldVote(question) => Reply::WouldVote(self.would_vote(from, &question)),
+            Message::WouldVote(mut question) => {
+                question.last = self.credited_log(question.last).await;
+                Reply::WouldVote(self.would_vote(from, &question))
+            }
             Message::Write(write) => {
                 if size > WRITE_BYTES + AROUND_BYTES {
                     return Reply::Refused(Error::TooLarge(size, WRITE_BYTES).to_string());

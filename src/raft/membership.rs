@@ -33,10 +33,6 @@ pub(crate) fn next(
     voters: &[BTreeSet<NodeId>],
     close: impl Fn(NodeId) -> bool,
 ) -> Option<Step> {
-    let known = |id: &&NodeId| !nodes.contains(id);
-    if let Some(id) = members.keys().find(known) {
-        return Some(Step::Add(*id));
-    }
     let now: BTreeSet<NodeId> = voters.last().cloned().unwrap_or_default();
     let votes = |id: &NodeId| members.get(id).is_some_and(|member| member.role.votes());
     let wanted: BTreeSet<NodeId> = nodes
@@ -44,10 +40,14 @@ pub(crate) fn next(
         .filter(|id| votes(id) && (now.contains(id) || close(**id)))
         .copied()
         .collect();
+    // Also in a joint configuration, and after it: a node can be elected during its own demotion.
+    if !wanted.contains(&me) && !wanted.is_disjoint(&now) {
+        return Some(Step::HandOver);
+    }
+    if let Some(id) = members.keys().find(|id| !nodes.contains(id)) {
+        return Some(Step::Add(*id));
+    }
     if !wanted.is_empty() && (wanted != now || voters.len() > 1) {
-        if now.contains(&me) && !wanted.contains(&me) {
-            return Some(Step::HandOver);
-        }
         return Some(Step::Voters(wanted));
     }
     let gone: BTreeSet<NodeId> = nodes
@@ -157,6 +157,20 @@ mod tests {
             Some(Step::Drop(ids("5")))
         );
         assert_eq!(step("1 2 3 4", &["1 2 4"], ""), None);
+    }
+
+    #[test]
+    fn a_demoted_leader_hands_over_at_every_stage() {
+        let wanted = members("1:voter 2:voter 3:voter 4:learner");
+        let (old, new) = (ids("1 2 3 4"), ids("1 2 3"));
+        for voters in [vec![old.clone()], vec![old.clone(), new.clone()], vec![new]] {
+            let step = next(NodeId(4), &wanted, &old, &voters, |_| true);
+            assert_eq!(step, Some(Step::HandOver), "{voters:?}");
+        }
+        // Its successor has to become a voter first.
+        let wanted = members("1:learner 2:voter");
+        let step = next(NodeId(1), &wanted, &ids("1 2"), &[ids("1")], |_| true);
+        assert_eq!(step, Some(Step::Voters(ids("2"))));
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod addresses;
 mod cores;
 mod credentials;
 mod dedup;
+mod demotion;
 mod disk;
 mod drive;
 mod election;

@@ -22,6 +22,10 @@ use crate::xml::Element;
 
 mod disks;
 mod two_node;
+mod voters;
+
+/// Selects messages by sender, receiver and content.
+type Filter = Box<dyn Fn(NodeId, NodeId, &[u8]) -> bool + Send>;
 
 #[derive(Default)]
 struct Switchboard {
@@ -31,6 +35,8 @@ struct Switchboard {
     mute: Mutex<BTreeSet<NodeId>>,
     /// Long messages take so many milliseconds.
     slow_ms: AtomicU64,
+    /// Messages that are not delivered.
+    drops: Mutex<Option<Filter>>,
 }
 
 struct Line {
@@ -52,6 +58,10 @@ impl Transport for Line {
             return Err(dead("cut"));
         }
         let from = self.from;
+        let matches = |filter: &Filter| filter(from, to, &message);
+        if self.board.drops.lock().expect("ok").iter().any(matches) {
+            return Err(dead("dropped"));
+        }
         let slow_ms = self.board.slow_ms.load(Ordering::SeqCst);
         if slow_ms > 0 && message.len() > 200_000 {
             sleep(Duration::from_millis(slow_ms)).await;

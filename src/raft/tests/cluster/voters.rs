@@ -1,0 +1,60 @@
+//! The leader fails in the middle of a change of voters.
+
+use super::*;
+use crate::raft::network::{Message, decode};
+use crate::raft::types::Entry;
+
+/// Returns whether the message replicates a membership with this many voter sets.
+fn has_membership(message: &[u8], sets: usize) -> bool {
+    let Ok((Message::Append(append), ..)) = decode::<Message>(message) else {
+        return false;
+    };
+    append.entries.iter().any(|entry: &Entry| {
+        matches!(&entry.payload, openraft::EntryPayload::Membership(it) if it.get_joint_config().len() == sets)
+    })
+}
+
+/// Demotes node 4 of four. The membership entry with `sets` voter sets reaches only node 4, and
+/// then the leader fails.
+async fn interrupt_demotion(sets: usize) {
+    let cluster = Cluster::of_three().await.join(MemberRole::Voter).await;
+    let (first, fourth) = (cluster.node(NodeId(1)), cluster.node(NodeId(4)));
+    assert_eq!(cluster.wait_leader().await, NodeId(1));
+    for id in 1..=4 {
+        let node = cluster.node(NodeId(id));
+        assert!(done(
+            &node.propose(set("word", "kept")).await.expect("written")
+        ));
+        node.barrier().await.expect("caught up");
+    }
+    *cluster.board.drops.lock().expect("ok") = Some(Box::new(move |from, to, message| {
+        from == NodeId(1) && to != NodeId(4) && has_membership(message, sets)
+    }));
+    let before = fourth.voters();
+    let (id, role) = (NodeId(4), MemberRole::Learner);
+    let changed = first.change(ClusterChange::SetRole { id, role }).await;
+    assert!(done(&changed.expect("written")));
+    let reached = || fourth.voters() != before && fourth.voters().len() == sets;
+    cluster.until("node 4 has the entry", reached).await;
+    cluster.kill(NodeId(1)).await;
+
+    let remaining = [BTreeSet::from([1, 2, 3].map(NodeId))];
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !matches!(cluster.leader(), Some(id) if id != NodeId(4) && cluster.node(id).voters() == remaining)
+    {
+        assert!(Instant::now() < deadline, "leader: {:?}", cluster.leader());
+        sleep(Duration::from_millis(10)).await;
+    }
+    fourth.barrier().await.expect("it follows");
+    assert_eq!(value(&fourth, "word"), Some("kept".into()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_elected_during_its_own_demotion_hands_over() {
+    interrupt_demotion(2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_uncommitted_demotion_does_not_block_the_election() {
+    interrupt_demotion(1).await;
+}
