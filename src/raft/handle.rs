@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use openraft::error::{ClientWriteError, RaftError};
@@ -104,6 +104,8 @@ pub(super) struct Inner {
     pub(super) resigned_until: AtomicU64,
     pub(super) stop: watch::Sender<bool>,
     pub(super) spoken: Spoken,
+    /// Why this node's log contradicts the leader's, once that has been detected.
+    pub(super) diverged: OnceLock<String>,
     /// It has been said that a snapshot can't be taken.
     refused_snapshot: AtomicBool,
 }
@@ -132,6 +134,7 @@ impl Raft {
     pub async fn start(config: Config, transport: Arc<dyn Transport>) -> Result<Self, Error> {
         let identity = config.identity;
         let me = identity.node;
+        super::divergence::check_marker(&config)?;
         let dir = config.dir.clone();
         let opened =
             tokio::task::spawn_blocking(move || Store::open_with_contents(&dir, Some(&identity)));
@@ -190,6 +193,7 @@ impl Raft {
             resigned_until: AtomicU64::new(0),
             stop: watch::Sender::new(false),
             spoken: Spoken::default(),
+            diverged: OnceLock::new(),
             refused_snapshot: AtomicBool::new(false),
         });
         let raft = Self { inner };
@@ -456,7 +460,7 @@ impl Raft {
                 let why = ended(&core).await;
                 match inner.cores.after(number).await {
                     Some((next, at)) => (core, number) = (next, at),
-                    None => return why,
+                    None => return inner.diverged.get().cloned().unwrap_or(why),
                 }
             }
         }
@@ -666,6 +670,9 @@ impl Inner {
                 self.me
             ));
         }
+        if let Some(reason) = self.diverged.get() {
+            return Reply::Refused(format!("node {} has stopped: {reason}", self.me));
+        }
         match message {
             Message::Hello(hello) => self.asked(from, hello),
             Message::Speaks(level) => {
@@ -673,6 +680,10 @@ impl Inner {
                 Reply::Speaks(Level::OURS)
             }
             Message::Append(rpc) if claims(&rpc.vote) => {
+                let ids = rpc.entries.iter().map(|entry| entry.log_id);
+                if let Err(why) = self.check_divergence(&rpc.vote, ids.chain(rpc.prev_log_id)) {
+                    return Reply::Refused(why);
+                }
                 let current = rpc.vote.leader_id.term;
                 let reply = self.core().append_entries(rpc).await;
                 if reply.is_ok() && current >= self.term() {
@@ -689,6 +700,9 @@ impl Inner {
                 Reply::Vote(reply)
             }
             Message::Snapshot(vote, meta) if claims(&vote) => {
+                if let Err(why) = self.check_divergence(&vote, meta.last_log_id) {
+                    return Reply::Refused(why);
+                }
                 self.hear();
                 // openraft cuts the log for a snapshot before it has been looked at.
                 if let Err(why) = super::snapshot::check(raw) {

@@ -9,6 +9,7 @@ mod credentials;
 mod dedup;
 mod demotion;
 mod disk;
+mod divergence;
 mod drive;
 mod election;
 mod foresee;

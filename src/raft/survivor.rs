@@ -116,6 +116,11 @@ impl TwoNode {
         self.gate.load(Ordering::SeqCst)
     }
 
+    /// Returns the phase of the state machine.
+    pub(super) fn phase(&self) -> Phase {
+        self.inside().machine.phase()
+    }
+
     /// A transport on which nothing of raft goes out while the gate is shut.
     pub(super) fn gated(&self, wire: &Arc<dyn Transport>) -> Gated {
         Gated {

@@ -129,3 +129,43 @@ async fn a_node_that_does_not_speak_the_level_does_not_start_and_says_what_to_do
         "{error}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_stops_when_the_leader_lacks_an_entry_that_it_applied() {
+    let cluster = Cluster::of_three().await;
+    let first = cluster.wait_leader().await;
+    let (restored, absent) = (NodeId(first.0 % 3 + 1), NodeId((first.0 + 1) % 3 + 1));
+    let node = cluster.node(first);
+    let backup = TempDir::new().expect("a temporary directory");
+    let copy = |from: &TempDir, to: &TempDir| {
+        for file in ["raft.redb", "raft.tail"] {
+            std::fs::copy(from.path().join(file), to.path().join(file)).expect("copied");
+        }
+    };
+    for id in [restored, absent] {
+        cluster.node(id).barrier().await.expect("caught up");
+    }
+    cluster.kill(restored).await;
+    copy(&cluster.dirs[&restored], &backup);
+    cluster.start(restored).await;
+    cluster.kill(absent).await;
+    assert!(done(
+        &node.propose(set("word", "lost")).await.expect("written")
+    ));
+
+    cluster.board.cut.lock().expect("ok").insert(first);
+    cluster.kill(restored).await;
+    copy(&backup, &cluster.dirs[&restored]);
+    let others = [cluster.start(restored).await, cluster.start(absent).await];
+    let led = || others.iter().any(|it| it.leadership().borrow().mine);
+    cluster.until("the others elect a leader", led).await;
+    cluster.board.cut.lock().expect("ok").clear();
+
+    let why = tokio::time::timeout(Duration::from_secs(30), node.stopped()).await;
+    assert!(why.expect("it stops").contains("has diverged"));
+    cluster.kill(first).await;
+    let error = cluster.try_start(first).await.err().expect("it stays down");
+    assert!(error.to_string().contains("join again"), "{error}");
+    let written = others[0].propose(set("word", "new")).await;
+    assert!(done(&written.expect("the others continue")));
+}
