@@ -11,6 +11,7 @@ use std::path::Path;
 
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use rustix::fs::{Advice, fadvise};
+use rustix::io::Errno;
 use serde::de::DeserializeOwned;
 
 use super::numbered::{self, Form, Numbered};
@@ -315,9 +316,7 @@ fn newer(path: &Path, record: &str, detail: &str) -> Error {
 fn unreadable(path: &Path, e: &redb::Error) -> Error {
     match e {
         redb::Error::DatabaseAlreadyOpen => disk("open", path, &"another daemon uses it"),
-        redb::Error::Io(io) if io.kind() == std::io::ErrorKind::PermissionDenied => {
-            disk("open", path, io)
-        }
+        redb::Error::Io(io) if is_system_error(io) => disk("open", path, io),
         other => match foreign_layout(path) {
             Some(version) if version > LAYOUT => newer(
                 path,
@@ -334,6 +333,13 @@ fn unreadable(path: &Path, e: &redb::Error) -> Error {
             None => damaged(path, "its structure", &other.to_string()),
         },
     }
+}
+
+/// Returns whether the operating system, not the file's content, caused an error. redb reports bad
+/// content as I/O errors without an errno, and a corrupt offset or length leads to the three here.
+fn is_system_error(error: &std::io::Error) -> bool {
+    let errno = Errno::from_io_error(error);
+    errno.is_some_and(|errno| ![Errno::INVAL, Errno::FBIG, Errno::OVERFLOW].contains(&errno))
 }
 
 /// redb's own number for the layout of its file.
@@ -399,6 +405,23 @@ mod tests {
             Err(e) if e.kind() == ErrorKind::WouldBlock => Some(false),
             Err(_) => None,
         }
+    }
+
+    #[test]
+    fn an_operating_system_error_is_not_reported_as_damage() {
+        let path = Path::new("/nonexistent/raft.redb");
+        for errno in [
+            Errno::ROFS,
+            Errno::NOSPC,
+            Errno::IO,
+            Errno::MFILE,
+            Errno::ACCESS,
+        ] {
+            let error = unreadable(path, &redb::Error::Io(errno.into()));
+            assert!(matches!(error, Error::Disk { .. }), "{error}");
+        }
+        let error = unreadable(path, &redb::Error::Io(ErrorKind::InvalidData.into()));
+        assert!(matches!(error, Error::Damaged { .. }), "{error}");
     }
 
     #[test]

@@ -483,7 +483,8 @@ fn missing(path: &Path, wanted: Option<&Identity>) -> Error {
     }
 }
 
-const CURE: &str = "remove this node from the cluster, delete its data directory and join again";
+const CURE: &str =
+    "remove this node from the cluster, move its data directory aside and join again";
 
 fn foreign(path: &Path, found: &Identity, wanted: &Identity) -> Error {
     let incarnation = |identity: &Identity| {

@@ -500,7 +500,7 @@ pub enum Error {
     /// Bytes on disk are not those that were written.
     #[error(
         "{path}: {record} is damaged ({detail}); remove this node from the cluster, \
-         delete its data directory and join again"
+         move its data directory aside and join again"
     )]
     Damaged {
         /// Which file.
