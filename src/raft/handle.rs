@@ -205,6 +205,7 @@ impl Raft {
         tokio::spawn(super::drive::end_with_the_disk(Arc::clone(&raft.inner)));
         tokio::spawn(super::drive::name_a_hanging_disk(Arc::clone(&raft.inner)));
         tokio::spawn(super::drive::keep_members(Arc::clone(&raft.inner)));
+        tokio::spawn(super::compaction::run(Arc::clone(&raft.inner)));
         tokio::spawn(raise::keep(Arc::clone(&raft.inner)));
         Ok(raft)
     }

@@ -48,6 +48,8 @@ struct Shared {
     last: Option<LogId>,
     cache: BTreeMap<u64, (Entry, usize)>,
     cached_bytes: usize,
+    /// The size of each entry in the log, cached or not.
+    sizes: BTreeMap<u64, usize>,
     /// Where the newest membership stands, and whether another node than the leader belongs to each majority of it.
     /// None when it is not known, which costs time and nothing else.
     seats: Option<(u64, bool)>,
@@ -61,6 +63,7 @@ impl Log {
             purged: contents.purged,
             last: contents.last,
             seats: contents.seats,
+            sizes: contents.sizes.clone(),
             ..Shared::default()
         };
         let disk = Disk::new(contents.log.map(|(_, last)| last));
@@ -95,6 +98,20 @@ impl Log {
 
     pub(crate) fn last(&self) -> Option<LogId> {
         self.shared().last
+    }
+
+    /// Adds up entry sizes from `last` back to `first`, and returns the index at which the sum
+    /// exceeds `limit`, if it does.
+    pub(crate) fn overflow(&self, first: u64, last: u64, limit: usize) -> Option<u64> {
+        let shared = self.shared();
+        let sizes = shared.sizes.range(..=last).rev();
+        let mut bytes = 0;
+        sizes
+            .take_while(|(index, _)| **index >= first)
+            .find_map(|(index, size)| {
+                bytes += size;
+                (bytes > limit).then_some(*index)
+            })
     }
 
     /// A node that led when it went down comes back as one that has merely voted for itself in that
@@ -163,6 +180,7 @@ impl Shared {
         self.last = Some(entry.log_id);
         self.seats = seats(&entry).or(self.seats);
         self.cached_bytes += bytes;
+        self.sizes.insert(entry.log_id.index, bytes);
         if let Some((_, old)) = self.cache.insert(entry.log_id.index, (entry, bytes)) {
             self.cached_bytes -= old;
         }
@@ -197,12 +215,14 @@ impl Shared {
 
     fn drop_from(&mut self, index: u64) {
         self.seats = self.seats.filter(|(at, _)| *at < index);
+        self.sizes.retain(|at, _| *at < index);
         for (_, bytes) in self.cache.split_off(&index).into_values() {
             self.cached_bytes -= bytes;
         }
     }
 
     fn drop_upto(&mut self, index: u64) {
+        self.sizes.retain(|at, _| *at > index);
         let rest = self.cache.split_off(&(index + 1));
         for (_, bytes) in std::mem::replace(&mut self.cache, rest).into_values() {
             self.cached_bytes -= bytes;

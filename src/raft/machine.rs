@@ -266,7 +266,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
             } = &*shared;
             (state.clone(), dedup.clone(), *applied, membership.clone())
         };
-        let data = Arc::new(snapshot::save(&state, &dedup));
+        let data = Arc::new(aside(|| snapshot::save(&state, &dedup)));
         let place = applied.map_or("empty".into(), |id| {
             format!("{}-{}", term_of(&id), id.index)
         });

@@ -4,6 +4,7 @@
 //! May touch: the data directory (redb, fsync), the clock; the network only through `Transport`.
 
 mod addresses;
+mod compaction;
 mod cores;
 mod credentials;
 mod dedup;

@@ -216,6 +216,7 @@ pub(super) fn load(path: &Path) -> Result<Loaded, Error> {
         }
         let entry = entry(path, index, value.value())?;
         contents.last = Some(entry.log_id);
+        contents.sizes.insert(index, value.value().len());
         contents.seats = seats(&entry).or(contents.seats);
         let first = contents.log.map_or(index, |(first, _)| first);
         contents.log = Some((first, index));

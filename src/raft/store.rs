@@ -7,6 +7,7 @@
 //! the two apart: it is written, without waiting for the disk, after a commit is on disk. A file that
 //! knows fewer commits than its tail has lost something.
 
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::panic::AssertUnwindSafe;
@@ -64,6 +65,8 @@ pub(crate) struct Contents {
     /// Index of the first and the last entry.
     pub(crate) log: Option<(u64, u64)>,
     pub(crate) last: Option<LogId>,
+    /// The size of each entry in bytes, by index.
+    pub(crate) sizes: BTreeMap<u64, usize>,
     /// The newest membership, if it is in the log (`types::seats`).
     pub(crate) seats: Option<(u64, bool)>,
     pub(crate) snapshot: Option<(SnapshotMeta, Vec<u8>)>,

@@ -169,3 +169,24 @@ async fn a_node_stops_when_the_leader_lacks_an_entry_that_it_applied() {
     let written = others[0].propose(set("word", "new")).await;
     assert!(done(&written.expect("the others continue")));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_few_large_entries_are_compacted_and_a_snapshot_can_be_requested() {
+    let cluster = Cluster::found().await;
+    let node = cluster.any();
+    let large = |round: u32| format!("{round}{}", "x".repeat(1 << 20));
+    for round in 0..5 {
+        let written = node.propose(set("word", &large(round))).await;
+        assert!(done(&written.expect("written")));
+    }
+    let purged = || node.inner.metrics().purged.is_some();
+    cluster.until("the log is compacted", purged).await;
+
+    let written = node.propose(set("word", "last")).await.expect("written");
+    node.snapshot_now().await.expect("written");
+    let snapshot = node.inner.metrics().snapshot.expect("taken");
+    assert!(snapshot.index >= written.index);
+    cluster.kill(NodeId(1)).await;
+    let node = cluster.start(NodeId(1)).await;
+    assert_eq!(value(&node, "word"), Some("last".into()));
+}

@@ -1,0 +1,82 @@
+//! Log compaction by size. openraft takes snapshots by entry count only, and a restart that has to
+//! check and replay hundreds of large entries outlasts the node's lease.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::handle::{Inner, Raft};
+use super::vocab::Error;
+
+/// A snapshot is taken once the entries after the last one exceed this size. The same amount is
+/// kept from before it, for followers that lag.
+const LOG_BYTES: usize = 4 << 20;
+/// How long to wait for a snapshot.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The interval at which a snapshot is requested; openraft ignores requests while it builds one.
+const RETRY: Duration = Duration::from_millis(200);
+
+impl Raft {
+    /// Writes a snapshot of everything applied so far, so that the next start replays little.
+    ///
+    /// # Errors
+    /// Raft has stopped, or the snapshot was not on disk within 10 seconds.
+    pub async fn snapshot_now(&self) -> Result<(), Error> {
+        self.inner.compact().await
+    }
+}
+
+/// Compacts the log whenever it has grown too large. Ends when Raft stops.
+pub(super) async fn run(inner: Arc<Inner>) {
+    let (mut stop, mut state) = (inner.stop.subscribe(), inner.machine.state());
+    let work = async {
+        loop {
+            let applied = state.borrow_and_update().index;
+            let covered = inner.core().metrics().borrow().snapshot;
+            let first = covered.map_or(0, |id| id.index + 1);
+            if inner.log.overflow(first, applied, LOG_BYTES).is_some()
+                && let Err(e) = inner.compact().await
+            {
+                tracing::warn!("failed to compact the Raft log: {e}");
+            }
+            sleep(RETRY).await;
+            if state.changed().await.is_err() {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        () = work => {}
+        _ = stop.wait_for(|stop| *stop) => {}
+    }
+}
+
+impl Inner {
+    /// Takes a snapshot, and purges the entries before it that exceed [`LOG_BYTES`].
+    async fn compact(&self) -> Result<(), Error> {
+        let stopped = |e: openraft::error::Fatal<_>| Error::Stopped(e.to_string());
+        let (core, applied) = (self.core(), self.state.borrow().index);
+        let mut metrics = core.metrics();
+        let covers = |now: &super::types::Metrics| now.snapshot.map_or(0, |id| id.index) >= applied;
+        let snapshot = async {
+            while !covers(&metrics.borrow()) {
+                core.trigger().snapshot().await.map_err(stopped)?;
+                // The loop's condition tells the outcome.
+                let _ = timeout(RETRY, metrics.wait_for(covers)).await;
+            }
+            Ok::<(), Error>(())
+        };
+        timeout(SNAPSHOT_TIMEOUT, snapshot)
+            .await
+            .map_err(|_| Error::Disk {
+                action: "write a snapshot to",
+                path: self.config.dir.display().to_string(),
+                detail: format!("not finished after {SNAPSHOT_TIMEOUT:?}"),
+            })??;
+        match self.log.overflow(0, applied, LOG_BYTES) {
+            Some(upto) => core.trigger().purge_log(upto).await.map_err(stopped),
+            None => Ok(()),
+        }
+    }
+}
