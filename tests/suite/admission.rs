@@ -85,3 +85,22 @@ fn a_lost_node_is_removed_only_after_a_confirmation() {
         assert!(!cluster.say(1, "cibadmin -Q -o nodes").contains("n3"));
     }
 }
+
+#[test]
+fn an_overlong_colocation_chain_is_rejected_by_every_tool() {
+    let cluster = Cluster::start();
+    let all = |element: &dyn Fn(usize) -> String| (0..=2000).map(element).collect::<String>();
+    let resources =
+        all(&|n| format!(r#"<primitive id="r{n}" class="ocf" provider="systole" type="Dummy"/>"#));
+    let references = all(&|n| format!(r#"<resource_ref id="r{n}"/>"#));
+    let text = format!(
+        r#"<cib validate-with="pacemaker-4.0" admin_epoch="1" epoch="1" num_updates="0"><configuration><crm_config/><nodes/>
+        <resources>{resources}</resources><constraints><rsc_colocation id="c" score="INFINITY">
+        <resource_set id="s">{references}</resource_set></rsc_colocation></constraints></configuration><status/></cib>"#
+    );
+    let file = cluster.script("chain.xml", &text);
+    for tool in ["cibadmin --replace", "crm_simulate --run", "crm_verify"] {
+        let line = format!("{tool} --xml-file {file}");
+        rejected(&cluster, 1, &line, "has 2001 resources");
+    }
+}

@@ -4,7 +4,7 @@
 use std::{io::Read, path::PathBuf};
 
 use crate::{
-    cib::upgrade,
+    cib::{config::chains, upgrade},
     cli::{
         access,
         analysis::check,
@@ -75,6 +75,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
     // The cluster would do the same before it looks.
     let root = upgrade::to_check(&root);
+    chains::check(&root).map_err(|chain| Failure::new(CrmExit::CONFIG, chain.to_string()))?;
     let found = check::without_agents(&root, !live);
     if verbose && !quiet {
         // The cluster takes them, and so does this.

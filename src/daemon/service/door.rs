@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use super::{Service, live_status};
+use crate::cib::config::chains;
 use crate::cib::config::members::{self, LeftOut};
 use crate::cib::schema::{self, Measure};
 use crate::cib::status::node_state::NodeState;
@@ -43,7 +44,32 @@ impl Service {
                 **command = other;
             }
         }
+        check_chains(&state.cib, command, state.measure())?;
         Ok(request)
+    }
+}
+
+/// Rejects a write that makes a dependency chain longer than the scheduler supports.
+fn check_chains(cib: &Cib, command: &Command, measure: Measure) -> Result<(), Failure> {
+    fn added(command: &Command) -> usize {
+        match &command.op {
+            Op::CommitTransaction(parts) => parts.iter().map(added).sum(),
+            _ => command.input.as_ref().map_or(0, chains::count_resources),
+        }
+    }
+    // Most configurations are too small to be worth a dry run.
+    let existing = || cib.section("resources").map_or(0, chains::count_resources);
+    if command.is_status_only() || existing() + added(command) <= chains::LIMIT {
+        return Ok(());
+    }
+    let after = outcome(cib, command, measure);
+    let Some(chain) = after.and_then(|after| chains::check(after.root()).err()) else {
+        return Ok(());
+    };
+    // A configuration that an older release accepted can still be edited.
+    match chains::check(cib.root()) {
+        Err(before) if chain.length <= before.length => Ok(()),
+        _ => Err((CrmExit::CONFIG, format!("nothing was changed: {chain}"))),
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use thiserror::Error;
 
 use super::args::Source;
-use crate::cib::{self, Cib, Violation};
+use crate::cib::{self, Cib, Violation, config::chains};
 use crate::cli::access::reach;
 use crate::cli::saved;
 use crate::terms::CrmExit;
@@ -26,6 +26,11 @@ pub(super) enum Error {
         name: String,
         violations: Vec<Violation>,
     },
+    #[error("{name} cannot be scheduled: {chain}")]
+    ChainTooLong {
+        name: String,
+        chain: chains::TooLong,
+    },
     #[error("the running cluster can't be asked ({0}); a CIB in a file can be read with -x")]
     NoCluster(crate::cli::failure::Failure),
 }
@@ -35,7 +40,7 @@ impl Error {
         match self {
             Error::Unreadable { .. } => CrmExit::NO_INPUT,
             Error::NotXml { .. } | Error::NotACib { .. } => CrmExit::DATA,
-            Error::Invalid { .. } => CrmExit::CONFIG,
+            Error::Invalid { .. } | Error::ChainTooLong { .. } => CrmExit::CONFIG,
             Error::NoCluster(_) => CrmExit::DISCONNECTED,
         }
     }
@@ -76,6 +81,7 @@ pub(super) fn read(source: &Source) -> Result<Taken, Error> {
         }
         Source::Live => {
             let cib = reach(None).deciding().map_err(Error::NoCluster)?;
+            check_chains("the configuration", cib.root())?;
             return Ok(Taken {
                 cib: cib.into_root(),
                 notes: Vec::new(),
@@ -88,6 +94,13 @@ pub(super) fn read(source: &Source) -> Result<Taken, Error> {
         error,
     })?;
     parse(&name, &bytes)
+}
+
+fn check_chains(name: &str, cib: &Element) -> Result<(), Error> {
+    chains::check(cib).map_err(|chain| Error::ChainTooLong {
+        name: name.to_owned(),
+        chain,
+    })
 }
 
 fn file(path: &Path) -> std::io::Result<Vec<u8>> {
@@ -142,6 +155,7 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Taken, Error> {
     if let Ok(newest) = cib::upgrade::latest(&cib) {
         cib = newest;
     }
+    check_chains(name, &cib)?;
     Ok(Taken {
         cib,
         notes,

@@ -3,6 +3,8 @@
 //! Leaves: the table of cluster options and their values; nodes; constraints that move and ban made; fencing levels; where ids are defined.
 //! May touch: nothing; pure.
 
+#[doc(hidden)]
+pub mod chains;
 pub mod constraint;
 pub mod daemon;
 pub mod device;
