@@ -186,6 +186,9 @@ pub(super) struct Welcome {
     certificate: String,
     /// PEM. Every member that runs resources may let others in: it could do anything else, too.
     ca_key: Option<String>,
+    /// The timing profile of the admitting member. Older releases do not send it.
+    #[serde(default)]
+    profile: Profile,
 }
 
 /// Lets nodes in, on a member that has the authority's key.
@@ -193,6 +196,8 @@ pub struct Doorkeeper {
     pub(super) paths: Paths,
     pub(super) cluster: Uuid,
     tries: code::Tries,
+    /// This member's timing profile, which new members inherit.
+    profile: Profile,
 }
 
 impl Doorkeeper {
@@ -203,10 +208,12 @@ impl Doorkeeper {
     pub fn load(paths: &Paths, cluster: Uuid) -> Result<Option<Self>, Error> {
         let paths = paths.clone();
         let signs = !Authority::all(&paths.data)?.is_empty();
+        let profile = NodeConfig::load(&paths)?.profile;
         Ok(signs.then(|| Self {
             paths,
             cluster,
             tries: code::Tries::default(),
+            profile,
         }))
     }
 
@@ -313,6 +320,7 @@ impl Doorkeeper {
             ca: trusted,
             certificate: tls::to_pem(&certificate),
             ca_key: role.runs_resources().then(|| authority.to_pem()),
+            profile: self.profile,
         })
     }
 }
@@ -396,7 +404,7 @@ pub async fn join(paths: &Paths, joining: Joining) -> Result<NodeConfig, Error> 
         role: welcome.role,
         addresses: joining.addresses,
         lease_addresses: joining.lease_addresses,
-        profile: Profile::default(),
+        profile: welcome.profile,
         admin_group: ADMIN_GROUP.into(),
         watchdog: None,
         sbd: None,

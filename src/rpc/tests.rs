@@ -161,6 +161,28 @@ fn joining(token: Token, name: &str) -> Joining {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_member_inherits_the_timing_profile() {
+    let (dir, paths) = directory();
+    let founding = Founding {
+        cluster_name: "demo".into(),
+        name: "n1".into(),
+        addresses: vec![free_address()],
+        lease_addresses: Vec::new(),
+    };
+    let mut config = init(&paths, founding).expect("made");
+    config.profile = super::Profile::Wan;
+    config.save(&paths).expect("saved");
+    let first = start(dir, paths).await;
+    until("founded", || first.raft.local().uuid.is_some()).await;
+
+    let (_dir, paths) = directory();
+    let token = token(&first, MemberRole::Learner).await;
+    join(&paths, joining(token, "n2")).await.expect("admitted");
+    let stored = NodeConfig::load(&paths).expect("saved");
+    assert_eq!(stored.profile, config.profile);
+}
+
 async fn joined(member: &Node, name: &str, role: MemberRole) -> Node {
     let (dir, paths) = directory();
     let token = token(member, role).await;
