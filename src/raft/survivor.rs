@@ -22,6 +22,8 @@ use crate::terms::NodeId;
 
 /// After a fencing that failed, before the next attempt.
 const AGAIN_MS: u64 = 5_000;
+/// How long the peer may be silent before it is fenced, until [`Raft::set_loss_timeout`] is called.
+const LOSS_TIMEOUT_MS: u64 = 5_000;
 /// A peer that is to vote again must have answered within this time.
 const FRESH_MS: u64 = 1_000;
 
@@ -56,6 +58,8 @@ pub(super) struct TwoNode {
     gate: Arc<AtomicBool>,
     /// When the peer last answered a question.
     answered: AtomicU64,
+    /// How long the peer may be silent before it is fenced.
+    loss_timeout_ms: AtomicU64,
     effects: mpsc::UnboundedSender<Effect>,
     wants: mpsc::UnboundedSender<Want>,
     wanted: Mutex<Option<mpsc::UnboundedReceiver<Want>>>,
@@ -104,6 +108,7 @@ impl TwoNode {
             inside: Mutex::new(inside),
             gate: Arc::new(AtomicBool::new(true)),
             answered: AtomicU64::new(Mono::now().0),
+            loss_timeout_ms: AtomicU64::new(LOSS_TIMEOUT_MS),
             effects,
             wants,
             wanted: Mutex::new(Some(wanted)),
@@ -191,6 +196,20 @@ impl Raft {
     pub fn wants(&self) -> Option<mpsc::UnboundedReceiver<Want>> {
         let wanted = &self.inner.two_node.wanted;
         wanted.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    /// Sets how long the peer may be silent in two-node mode before it is fenced (default 5 s). The
+    /// wait is never shorter than a Raft lease plus an election timeout.
+    pub fn set_loss_timeout(&self, timeout: Duration) {
+        let ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+        let two_node = &self.inner.two_node;
+        two_node.loss_timeout_ms.store(ms, Ordering::Relaxed);
+    }
+
+    /// Returns the number of the pending [`Want::Fence`] if the same incarnation of the peer answers
+    /// again. If the request can still be cancelled, report it to [`Self::peer_fenced`] as failed.
+    pub fn withdrawable_fencing(&self) -> Option<u64> {
+        self.inner.two_node.inside().machine.withdrawable()
     }
 
     /// A fencing of the peer has ended: who did it, or why it is not certain that it is done. `human` when a person
@@ -290,17 +309,26 @@ pub(super) async fn run(inner: Arc<Inner>, mut todo: mpsc::UnboundedReceiver<Eff
             continue;
         }
         let now = Mono::now();
-        // A loop that slept has heard nobody, and so may judge nobody.
-        if now.since(std::mem::replace(&mut last, now)) > inner.silence_ms() / 2 {
-            inner.two_node.answered.store(now.0, Ordering::Relaxed);
-        }
-        inner.look(now, &asking);
+        // A loop that stalled has heard nobody, so that time does not count as the peer's silence.
+        let gap_ms = now.since(std::mem::replace(&mut last, now));
+        let stalled_ms = if gap_ms > inner.min_silence_ms() / 2 {
+            gap_ms
+        } else {
+            0
+        };
+        inner.look(now, stalled_ms, &asking);
     }
 }
 
 impl Inner {
     /// How long a peer may be silent.
     fn silence_ms(&self) -> u64 {
+        let configured = self.two_node.loss_timeout_ms.load(Ordering::Relaxed);
+        configured.max(self.min_silence_ms())
+    }
+
+    /// The shortest silence that cannot be explained by Raft's own timers.
+    fn min_silence_ms(&self) -> u64 {
         self.config.timing.lease_ms + self.config.timing.election_ms
     }
 
@@ -430,7 +458,7 @@ impl Inner {
     }
 
     /// Asks the peer, and judges its silence.
-    fn look(self: &Arc<Self>, now: Mono, asking: &Arc<AtomicBool>) {
+    fn look(self: &Arc<Self>, now: Mono, stalled_ms: u64, asking: &Arc<AtomicBool>) {
         self.reseat();
         let mut inside = self.two_node.inside();
         let (Some(peer), false) = (inside.peer, inside.machine.phase() == Phase::Off) else {
@@ -452,7 +480,11 @@ impl Inner {
             (metrics.current_leader == Some(peer))
                 .then(|| Mono(self.heard.load(Ordering::Relaxed))),
         ];
-        let heard = heard.into_iter().flatten().max().unwrap_or_default();
+        let mut heard = heard.into_iter().flatten().max().unwrap_or_default();
+        if stalled_ms > 0 {
+            heard = heard.plus(stalled_ms).min(now);
+            self.two_node.answered.fetch_max(heard.0, Ordering::Relaxed);
+        }
         if now.since(heard) < self.silence_ms() {
             inside.led = metrics.current_leader == Some(peer);
             if inside.machine.phase() == Phase::Together {

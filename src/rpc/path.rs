@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -24,6 +26,8 @@ use crate::terms::NodeId;
 
 /// An address must answer within this time, the handshake included; a path that says nothing for so long is down.
 const CONNECT: Duration = Duration::from_millis(1000);
+/// Between two parallel connection attempts.
+const REDIAL: Duration = Duration::from_millis(200);
 /// A connection on which sent data stays unacknowledged for so long is given up, and made again: after a
 /// cut cable the kernel would wait for minutes.
 const SILENCE: Duration = Duration::from_millis(1500);
@@ -309,9 +313,21 @@ async fn open(
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
 ) -> std::io::Result<TlsStream<TcpStream>> {
-    let stream = TcpStream::connect(address).await?;
+    let stream = dial(address).await?;
     tune(&stream)?;
     TlsConnector::from(config).connect(name, stream).await
+}
+
+/// Connects, starting further attempts while the first is pending. The kernel repeats a lost SYN
+/// only after a second, which would add that second to every interruption of the network.
+async fn dial(address: SocketAddr) -> std::io::Result<TcpStream> {
+    let mut attempts = FuturesUnordered::new();
+    loop {
+        attempts.push(TcpStream::connect(address));
+        if let Ok(Some(result)) = timeout(REDIAL, attempts.next()).await {
+            return result;
+        }
+    }
 }
 
 /// Small messages leave at once, and a dead connection is noticed.

@@ -144,6 +144,8 @@ enum Step {
     Hit(usize, usize),
     Unknown(usize, usize),
     Misses(usize, usize),
+    /// The peer answers again, and the request is cancelled before the device acts.
+    Withdraw(usize, usize),
     Disk(usize),
     Sync(usize),
     Elect(usize),
@@ -406,6 +408,12 @@ impl World {
                 may(shot.fired && !shot.orphan, Step::Hit(x, at));
                 may(!shot.orphan && left.lost_shots > 0, Step::Unknown(x, at));
                 may(shot.orphan, Step::Misses(x, at));
+                let obsolete = node.machine.as_ref().and_then(Machine::withdrawable);
+                let pending = !shot.fired && !shot.orphan && shot.life == node.life;
+                may(
+                    pending && obsolete == Some(shot.number),
+                    Step::Withdraw(x, at),
+                );
             }
             may(node.disk != Disk::Nothing, Step::Disk(x));
             may(!node.is_synced(), Step::Sync(x));
@@ -490,6 +498,11 @@ impl World {
                 self.tell(x, Event::Fenced { number, result });
             }
             Step::Misses(x, at) => drop(self.shots[x].remove(at)),
+            Step::Withdraw(x, at) => {
+                let number = self.shots[x].remove(at).number;
+                let result = Err("withdrawn".into());
+                self.tell(x, Event::Fenced { number, result });
+            }
             Step::Disk(x) => self.disk(x),
             Step::Sync(x) => self.nodes[x].synced = self.nodes[x].log.len(),
             Step::Elect(x) => self.elect(x),

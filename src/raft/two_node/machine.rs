@@ -40,6 +40,8 @@ pub(crate) struct Machine {
     target: (Option<u64>, u64),
     /// The last shot failed, and the peer has not spoken since.
     missed: bool,
+    /// The peer has answered since the pending fencing request was made, and is not silent again.
+    returned: bool,
 }
 
 impl Machine {
@@ -53,6 +55,7 @@ impl Machine {
             peer: None,
             target: (None, 0),
             missed: false,
+            returned: false,
         }
     }
 
@@ -67,7 +70,7 @@ impl Machine {
             Event::Asked(hello) => self.heard(hello, false, effects),
             Event::Silent => self.silent(effects),
             Event::Fenced { number, result } => self.fenced(number, result, effects),
-            Event::Confirmed(who) => return self.confirmed(who, effects),
+            Event::Confirmed(who) => self.confirmed(who, effects)?,
             Event::ProofWritten => {
                 if self.phase == Phase::Deciding {
                     effects.push(Effect::GoOnAlone);
@@ -79,6 +82,7 @@ impl Machine {
                 }
             }
         }
+        self.returned &= self.phase == Phase::Fencing;
         Ok(())
     }
 
@@ -90,6 +94,11 @@ impl Machine {
     /// The newest life of the peer that spoke.
     pub(crate) fn peer_life(&self) -> Option<u64> {
         self.peer
+    }
+
+    /// Returns the number of the pending fencing request if its target answers again.
+    pub(crate) fn withdrawable(&self) -> Option<u64> {
+        self.returned.then_some(self.target.1)
     }
 
     /// May raft talk to others, stand for election, lead?
@@ -154,7 +163,13 @@ impl Machine {
             Phase::Alone => return self.rival(hello, effects),
             // A question may have been on its way for long: what it says gives nobody a right.
             Phase::Waiting | Phase::Following if !answer => return,
-            Phase::Fencing if self.target.0 == Some(hello.life) => return,
+            Phase::Fencing if self.target.0 == Some(hello.life) => {
+                // Only an answer shows that both directions work.
+                if answer {
+                    self.returned = matches!(hello.says, Says::Both | Says::Outside);
+                }
+                return;
+            }
             Phase::Fencing if seeded(Bug::TwoNodeLateShot) => return,
             Phase::Fencing => effects.push(Effect::Say(
                 "the peer is back in a new life: the shot at the old one counts no more".into(),
@@ -217,6 +232,7 @@ impl Machine {
     }
 
     fn silent(&mut self, effects: &mut Vec<Effect>) {
+        self.returned = false;
         if self.phase != Phase::Together || self.seat != Seat::Both {
             return;
         }

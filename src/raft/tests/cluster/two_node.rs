@@ -250,3 +250,28 @@ async fn one_that_leaves_is_not_fenced() {
     cluster.start(leader).await;
     together_again(&cluster).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_peer_is_fenced_only_after_the_loss_timeout_and_can_return_before_that_completes() {
+    let cluster = of_two().await;
+    let (one, two) = (cluster.node(ONE), cluster.node(TWO));
+    for node in [&one, &two] {
+        node.set_loss_timeout(Duration::from_secs(3600));
+    }
+    cluster.board.cut.lock().expect("ok").insert(TWO);
+    // Longer than Raft's own timers.
+    let silent = || one.two_node().is_some_and(|now| now.silent_ms > 3000);
+    cluster.until("the peer is silent", silent).await;
+    assert_eq!([phase(&one), phase(&two)], [Some(Phase::Together); 2]);
+
+    one.set_loss_timeout(Duration::from_secs(2));
+    let number = shot(&one).await;
+    assert_eq!(one.withdrawable_fencing(), None);
+    cluster.board.cut.lock().expect("ok").clear();
+    let returned = || one.withdrawable_fencing() == Some(number);
+    cluster.until("the peer answers again", returned).await;
+    one.peer_fenced(number, Err("withdrawn".into()), false);
+    assert_eq!(one.withdrawable_fencing(), None);
+    cluster.wait_leader().await;
+    together_again(&cluster).await;
+}
