@@ -325,6 +325,11 @@ impl RaftLogStorage<TypeConfig> for Log {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
+        let saved = self.shared().vote.map_or(0, |saved| saved.leader_id.term);
+        if vote.leader_id.term < saved {
+            let why = format!("invariant violated: vote {vote} follows one in term {saved}");
+            return Err(io(ErrorSubject::Vote, ErrorVerb::Write, &why));
+        }
         // Orders of older terms are refused from now on, before anyone can hear of the new one.
         self.highest_term
             .fetch_max(vote.leader_id.term, Ordering::SeqCst);
@@ -412,6 +417,12 @@ impl RaftLogStorage<TypeConfig> for Log {
     }
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
+        if let Some(committed) = self.store.committed().filter(|id| id.index >= log_id.index) {
+            let why = format!(
+                "invariant violated: truncation at {log_id} drops committed entry {committed}"
+            );
+            return Err(io(ErrorSubject::Logs, ErrorVerb::Delete, &why));
+        }
         let before = if log_id.index == 0 {
             None
         } else {

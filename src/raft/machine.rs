@@ -158,6 +158,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 return Err(io(ErrorSubject::StateMachine, ErrorVerb::Write, &why));
             }
             let id = entry.log_id;
+            if let Some(applied) = shared.applied
+                && (id.index <= applied.index || term_of(&id) < term_of(&applied))
+            {
+                let why = format!("invariant violated: entry {id} is applied after {applied}");
+                return Err(io(ErrorSubject::StateMachine, ErrorVerb::Write, &why));
+            }
             let (index, term) = (id.index, Term(term_of(&id)));
             let mut answers = Vec::new();
             shared.applied = Some(id);
@@ -212,6 +218,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
     ) -> Result<(), StorageError> {
         let subject = || ErrorSubject::Snapshot(Some(meta.signature()));
         let data = snapshot.into_inner();
+        let applied = self.shared().applied;
+        if meta.last_log_id.map(|id| id.index) < applied.map(|id| id.index) {
+            let why =
+                format!("invariant violated: the snapshot ends before applied entry {applied:?}");
+            return Err(io(subject(), ErrorVerb::Write, &why));
+        }
         // Checked before it replaces anything, on disk or in memory.
         let (new, _) = snapshot::restore(&data).map_err(|why| {
             self.store.refuse_snapshot(&why.to_string());

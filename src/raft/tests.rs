@@ -6,14 +6,16 @@ mod damage;
 
 use std::path::Path;
 
-use openraft::testing::{StoreBuilder, Suite};
+use openraft::RaftSnapshotBuilder as _;
+use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
+use openraft::testing::{StoreBuilder, Suite, blank_ent};
 use tempfile::TempDir;
 use uuid::Uuid;
 
 use super::log::Log;
 use super::machine::Machine;
 use super::store::{Identity, Store};
-use super::types::{StorageError, TypeConfig};
+use super::types::{StorageError, TypeConfig, Vote};
 use crate::terms::NodeId;
 
 pub(super) fn identity(node: u32) -> Identity {
@@ -47,4 +49,30 @@ impl StoreBuilder<TypeConfig, Log, Machine, TempDir> for Builder {
 #[test]
 fn openrafts_own_suite_passes() {
     Suite::test_all(Builder).expect("passes");
+}
+
+/// A storage error stops Raft and with it the daemon, which a panic in one task would not.
+#[tokio::test]
+async fn terms_and_applied_entries_never_go_back() {
+    let (_dir, mut log, mut machine) = Builder.build().await.expect("created");
+    let violated = |result: Result<(), StorageError>| {
+        let error = result.expect_err("rejected").to_string();
+        assert!(error.contains("invariant violated"), "{error}");
+    };
+    let entry = |term, index| blank_ent::<TypeConfig>(term, NodeId(1), index);
+    log.save_vote(&Vote::new(2, NodeId(1)))
+        .await
+        .expect("saved");
+    violated(log.save_vote(&Vote::new(1, NodeId(1))).await);
+
+    log.save_committed(Some(entry(2, 5).log_id))
+        .await
+        .expect("saved");
+    violated(log.truncate(entry(2, 5).log_id).await);
+
+    let old = machine.build_snapshot().await.expect("built");
+    machine.apply([entry(2, 5)]).await.expect("applied");
+    violated(machine.apply([entry(2, 5)]).await.map(drop));
+    violated(machine.apply([entry(1, 6)]).await.map(drop));
+    violated(machine.install_snapshot(&old.meta, old.snapshot).await);
 }
