@@ -91,12 +91,8 @@ struct Cluster {
 impl Cluster {
     /// The founder alone.
     async fn found() -> Self {
-        Self::found_with(Timing::scaled(3)).await
-    }
-
-    async fn found_with(timing: Timing) -> Self {
         let cluster = Self {
-            timing,
+            timing: Timing::scaled(3),
             board: Arc::default(),
             dirs: BTreeMap::new(),
         };
@@ -109,11 +105,7 @@ impl Cluster {
     }
 
     async fn of_three() -> Self {
-        Self::of_three_with(Timing::scaled(3)).await
-    }
-
-    async fn of_three_with(timing: Timing) -> Self {
-        let mut cluster = Self::found_with(timing).await;
+        let mut cluster = Self::found().await;
         for _ in 0..2 {
             cluster = cluster.join(MemberRole::Voter).await;
         }
@@ -668,39 +660,4 @@ async fn leadership_is_handed_over_on_request() {
         .until("the new one leads", || cluster.leader() == Some(to))
         .await;
     assert!(cluster.node(leader).step_down(None).await.is_err());
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn latency() {
-    let cluster = Cluster::of_three_with(Timing::default()).await;
-    let leader = cluster.node(cluster.wait_leader().await);
-    let mut times = Vec::new();
-    for round in 0..200 {
-        let began = Instant::now();
-        leader
-            .propose(set("round", &round.to_string()))
-            .await
-            .expect("written");
-        times.push(began.elapsed());
-    }
-    times.sort();
-    println!(
-        "write at the leader: median {:?}, p95 {:?}",
-        times[100], times[190]
-    );
-    let mut times = Vec::new();
-    for _ in 0..5 {
-        let old = cluster.wait_leader().await;
-        cluster.board.cut.lock().expect("ok").insert(old);
-        let began = Instant::now();
-        let leads = |id: u32| cluster.node(NodeId(id)).leadership().borrow().mine;
-        while !(1..=3).any(|id| NodeId(id) != old && leads(id)) {
-            sleep(Duration::from_millis(1)).await;
-        }
-        times.push(began.elapsed());
-        cluster.board.cut.lock().expect("ok").clear();
-        cluster.node(old).barrier().await.expect("back");
-    }
-    times.sort();
-    println!("cut leader to new one: {times:?}");
 }
