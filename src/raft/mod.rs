@@ -45,6 +45,7 @@ pub use addresses::usable;
 pub use handle::{Changes, Config, Raft};
 pub use history::{History, HistoryEntry};
 pub use level::LevelPicture;
+pub(crate) use ownership::EXECUTORS;
 pub use spare::{Seen, spare};
 pub use state::State;
 #[cfg(test)]

@@ -1,18 +1,27 @@
 //! Write protection for the ownership record, the `<ownership>` element of the status section.
 //!
-//! The record says where resources may be active. Only the coordinator may change it, and only the
-//! coordinator's writes carry a term. The checks run when a write is applied, because the effect of
+//! The record says where resources may be active. Only the coordinator, whose writes carry a term,
+//! and the executors may change it. The checks run when a write is applied, because the effect of
 //! an XPath or a patch depends on the state at that point of the log.
 
 use super::state::State;
-use super::vocab::Level;
+use super::vocab::{Body, ClientWrite, Level};
 use crate::cib::Cib;
 use crate::terms::NodeId;
 use crate::xml::Element;
 
-/// The error for a write without a term that would change the record.
+/// The error for any other write that would change the record.
 pub(super) const PROTECTED: &str = "nothing was changed: only the cluster can change the ownership \
     record; to release the resources of a node that is powered off, run `crm node clearstate NODE`";
+
+/// The client names of executors' writes. Admission renames any other client that uses one.
+pub(crate) const EXECUTORS: [&str; 2] = ["executor", "remote-executor"];
+
+/// Returns whether a write may change the record.
+pub(super) fn is_trusted(write: &ClientWrite) -> bool {
+    write.term.is_some()
+        || matches!(&write.body, Body::Cib(it) if EXECUTORS.contains(&it.origin.client.as_str()))
+}
 
 fn records(cib: &Cib) -> impl Iterator<Item = &Element> {
     let status = cib.status().into_iter();

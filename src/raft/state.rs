@@ -88,7 +88,8 @@ pub(crate) fn apply(
     let before = state.cib.clone();
     let members = Arc::clone(&state.members);
     let late = write.term.filter(|meant| *meant != term);
-    let rollback = (write.term.is_none() && state.tracks_ownership()).then(|| state.clone());
+    let rollback =
+        (!ownership::is_trusted(&write) && state.tracks_ownership()).then(|| state.clone());
     let (mut outcome, mut patch) = match &write.body {
         // Who led then may know less than what was written since, and what it says may be true no more. // rules/safety S7
         _ if let Some(meant) = late

@@ -27,6 +27,9 @@ impl Service {
             return Ok(request);
         };
         in_todays_words(command);
+        if crate::raft::EXECUTORS.contains(&command.origin.client.as_str()) {
+            command.origin.client = format!("{} (client)", command.origin.client);
+        }
         let state = self.raft.local();
         whole_is_valid(command, state.measure())?;
         live_status::preserve(&state.cib, command)?;
