@@ -36,6 +36,12 @@ pub(super) async fn when_asked(executor: Handle, raft: Option<Raft>) {
     if tokio::time::timeout(FOR_OPERATIONS, quiet).await.is_err() {
         tracing::warn!("an operation has run for too long, and is interrupted");
     }
+    // The next daemon must be up before the lease ends, so it should have little to replay.
+    if let Some(raft) = &raft
+        && let Err(error) = raft.snapshot_now().await
+    {
+        tracing::warn!("no snapshot was written before the restart: {error}");
+    }
     if let Some(raft) = raft
         && raft.leadership().borrow().mine
         && raft.local().members.len() > 1
