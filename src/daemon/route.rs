@@ -378,6 +378,9 @@ impl Router {
         }
         let busy = busy || self.coordinator.picture().busy;
         self.step(Event::Tick { active, busy }).await;
+        if self.raft.withdrawable_fencing().is_some() {
+            self.step(Event::PeerReturned).await;
+        }
         self.look_for_spare(Mono::now());
         self.look_at_watchdog().await;
     }

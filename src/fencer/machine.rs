@@ -18,8 +18,8 @@ use super::vocab::{
     OpId, Outcome, Record, Request, State,
 };
 
-/// [`Request::client`] of the operations that [`Event::Withdraw`] cancels.
-const COORDINATOR: &str = "coordinator";
+/// [`Request::client`] of the operations that [`Event::Withdraw`] cancels: those that fence for silence.
+const FOR_SILENCE: [&str; 2] = ["coordinator", "two-node"];
 
 /// The fencer of one node.
 #[derive(Debug)]
@@ -224,7 +224,7 @@ impl Machine {
             let mut requests = std::iter::once(&op.request).chain(&op.waiters);
             if same_node(&op.request.target, target)
                 && op.request.action.kills()
-                && requests.all(|request| request.client == COORDINATOR)
+                && requests.all(|request| FOR_SILENCE.contains(&request.client.as_str()))
             {
                 op.withdraw(now, out);
             }

@@ -207,6 +207,7 @@ impl Machine {
             Event::OwnershipKept => self.begin_takeover(now, effects),
             Event::LocalResources(local) => self.on_local_resources(local),
             Event::Want(want) => self.on_want(now, want, effects),
+            Event::PeerReturned => self.on_peer_returned(effects),
             Event::Attributes(id, command) if self.alone => {
                 let result = self.write_overlay(now, &command, effects);
                 effects.push(Effect::Attributes(attributes::Event::Written(id, result)));

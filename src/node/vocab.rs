@@ -113,6 +113,8 @@ pub enum Event {
     LocalResources(LocalResources),
     /// Raft wants something.
     Want(Want),
+    /// Two-node mode: the peer whose fencing is pending answers again.
+    PeerReturned,
     /// The attribute manager wants to write.
     Attributes(attributes::WriteId, Command),
     /// Within which time this node's watchdog resets it, 0 when nothing would; and the shared disks on which it obeys its slot.

@@ -37,7 +37,9 @@ impl Router {
                 self.feeder.lock().expect("no panic while held").plan(plan);
                 self.reports.set_rules(rules);
             }
-            Effect::LossTimeout(_ms) => {} //LOSS
+            Effect::LossTimeout(ms) => self
+                .raft
+                .set_loss_timeout(std::time::Duration::from_millis(ms)),
             Effect::HandOver => {
                 let raft = self.raft.clone();
                 tokio::spawn(async move {

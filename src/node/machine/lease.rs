@@ -178,6 +178,12 @@ impl Machine {
         effects.push(Effect::Fencer(fencer::Event::Command(command)));
     }
 
+    /// Two-node mode: cancels the fencing of a peer that answers again, unless the agent already runs.
+    pub(super) fn on_peer_returned(&self, effects: &mut Vec<Effect>) {
+        let peers = self.members.iter().filter(|it| it.id != self.settings.me);
+        effects.extend(peers.map(|it| Effect::Fencer(fencer::Event::Withdraw(it.name.clone()))));
+    }
+
     /// What raft knows of the peer's death, for a coordinator that has just got its authority from it.
     pub(super) fn tell_lost_peer(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         let Some(loss) = &now.lost_peer else {
