@@ -3,5 +3,6 @@
   <short>Systole</short>
   <description>What the nodes of a Systole cluster say to each other: replication and orders (5405), leases (5406), and remote nodes (3121).</description>
   <port protocol="tcp" port="5405-5406"/>
+  <port protocol="udp" port="5406"/>
   <port protocol="tcp" port="3121"/>
 </service>
