@@ -94,7 +94,7 @@ impl Path {
             health: Mutex::new(Health::new(Mono::now())),
             local: Mutex::default(),
         });
-        let channel = channel(address, trust, Some(Arc::clone(&seen)));
+        let channel = channel(address, trust, Some(Arc::clone(&seen)), SILENCE);
         let path = Arc::new(Self {
             address,
             client: PeerClient::new(channel)
@@ -267,12 +267,17 @@ impl Failed {
 struct Unconnected(String);
 
 /// A channel that connects when it is first used, and again after each loss.
-fn channel(address: SocketAddr, trust: Trust, seen: Option<Arc<Seen>>) -> Channel {
+fn channel(
+    address: SocketAddr,
+    trust: Trust,
+    seen: Option<Arc<Seen>>,
+    silence: Duration,
+) -> Channel {
     let connector = tower::service_fn(move |_: Uri| {
         let (trust, seen) = (trust.clone(), seen.clone());
         async move {
             let config = (trust.config)();
-            let why = match timeout(CONNECT, open(address, trust.name, config)).await {
+            let why = match timeout(CONNECT, open(address, trust.name, config, silence)).await {
                 Ok(Ok(stream)) => {
                     if let Some(seen) = seen {
                         let local = stream.get_ref().0.local_addr().ok();
@@ -291,7 +296,7 @@ fn channel(address: SocketAddr, trust: Trust, seen: Option<Arc<Seen>>) -> Channe
     // The connector knows where to go; the name only has to be one.
     Endpoint::from_static("http://node")
         .http2_keep_alive_interval(SILENCE)
-        .keep_alive_timeout(SILENCE)
+        .keep_alive_timeout(silence)
         .keep_alive_while_idle(true)
         .initial_connection_window_size(WINDOW)
         .initial_stream_window_size(WINDOW)
@@ -304,17 +309,28 @@ pub(super) fn stranger(
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
 ) -> Channel {
+    patient(address, name, config, SILENCE)
+}
+
+/// The same, for a connection that survives this much silence.
+pub(super) fn patient(
+    address: SocketAddr,
+    name: ServerName<'static>,
+    config: Arc<ClientConfig>,
+    silence: Duration,
+) -> Channel {
     let config = Arc::new(move || Arc::clone(&config));
-    channel(address, Trust { name, config }, None)
+    channel(address, Trust { name, config }, None, silence)
 }
 
 async fn open(
     address: SocketAddr,
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
+    silence: Duration,
 ) -> std::io::Result<TlsStream<TcpStream>> {
     let stream = dial(address).await?;
-    tune(&stream)?;
+    tune_for(&stream, silence)?;
     TlsConnector::from(config).connect(name, stream).await
 }
 
@@ -332,6 +348,11 @@ async fn dial(address: SocketAddr) -> std::io::Result<TcpStream> {
 
 /// Small messages leave at once, and a dead connection is noticed.
 pub(super) fn tune(stream: &TcpStream) -> std::io::Result<()> {
+    tune_for(stream, SILENCE)
+}
+
+/// The same, with the silence after which the connection counts as dead.
+pub(super) fn tune_for(stream: &TcpStream, silence: Duration) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
-    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(SILENCE))
+    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(silence))
 }

@@ -33,8 +33,11 @@ use crate::terms::{CrmExit, NodeId, NodeName, Term};
 pub const REMOTE_PORT: u16 = 3121;
 /// Words that wait for a slow line; who has more to say waits.
 const WORDS: usize = 256;
-/// An idle line is looked at this often, and given up when nothing comes back for as long.
-const SILENCE: Duration = Duration::from_millis(1500);
+/// The keepalive interval of an idle connection.
+const KEEPALIVE: Duration = Duration::from_millis(1500);
+/// A lost connection gets the remote node fenced, so it must outlast an interruption of 4 s, which
+/// TCP's retransmission backoff stretches to about 6.5 s.
+const SILENCE: Duration = Duration::from_secs(8);
 
 /// Which order made a connection. Of two, the remote node obeys the one with the greater stamp: within a term one coordinator
 /// counts its transitions upwards, so that is the newer one.
@@ -170,7 +173,7 @@ pub async fn call_remote(
     for address in addresses {
         let address = SocketAddr::new(address, port);
         let trusted = tls::this_remote(cluster, name);
-        let channel = path::stranger(address, trusted, keys.client());
+        let channel = path::patient(address, trusted, keys.client(), SILENCE);
         let mut client = RemoteClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES)
             .max_encoding_message_size(MESSAGE_BYTES);
@@ -434,7 +437,7 @@ pub async fn serve_remote(
             let _ = stopping.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()
-            .http2_keepalive_interval(Some(SILENCE))
+            .http2_keepalive_interval(Some(KEEPALIVE))
             .http2_keepalive_timeout(Some(SILENCE))
             .add_service(door)
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), end)
@@ -448,7 +451,7 @@ pub async fn serve_remote(
 
 /// Only a member's certificate opens this door: other remote nodes have one of the same authority.
 async fn greet(stream: TcpStream, config: Arc<ServerConfig>) -> std::io::Result<Connection> {
-    path::tune(&stream)?;
+    path::tune_for(&stream, SILENCE)?;
     let stream = TlsAcceptor::from(config).accept(stream).await?;
     let (_, session) = stream.get_ref();
     let certificate = session.peer_certificates().and_then(<[_]>::first);

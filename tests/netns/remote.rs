@@ -16,6 +16,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         without_fencing_nothing_runs_twice,
     ),
     (
+        "remote::short_interruption_fences_nobody",
+        short_interruption_fences_nobody,
+    ),
+    (
         "remote::guest_in_a_virtual_machine",
         guest_in_a_virtual_machine,
     ),
@@ -275,6 +279,22 @@ fn without_fencing_nothing_runs_twice() {
             .cluster
             .wait("the Dummy elsewhere", 30_000, elsewhere)
             .unwrap();
+    });
+}
+
+fn short_interruption_fences_nobody() {
+    on_stage(|stage| {
+        stage.load(true, CONNECTION);
+        stage.await_place("d", REMOTE);
+        stage.lab.cut(REMOTE).unwrap();
+        std::thread::sleep(Duration::from_secs(4));
+        stage.lab.heal(REMOTE).unwrap();
+        std::thread::sleep(Duration::from_secs(8));
+        let log = stage.lab.switch_log();
+        let is_fencing = |line: &str| line.starts_with("off") || line.starts_with("reboot");
+        assert!(!log.iter().any(|(_, line)| is_fencing(line)), "{log:?}");
+        assert!(stage.lab.is_on(REMOTE));
+        stage.recovers("d", REMOTE);
     });
 }
 
