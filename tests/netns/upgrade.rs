@@ -13,10 +13,17 @@ use systole::raft::Level;
 use crate::cluster::{Stage, lab_of, on_stage_with};
 use crate::released::{released, unpack_program};
 
-pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "upgrade::a_client_hardly_notices_that_all_programs_are_replaced",
-    a_client_hardly_notices_that_all_programs_are_replaced,
-)];
+/// One scenario per release, because a process can build only one test network.
+pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+    (
+        "upgrade::a_client_hardly_notices_an_upgrade_from_d1bc13c",
+        || upgrade_from("d1bc13c"),
+    ),
+    (
+        "upgrade::a_client_hardly_notices_an_upgrade_from_e8396a7",
+        || upgrade_from("e8396a7"),
+    ),
+];
 
 /// What hosts run from now on when they run `name`.
 fn becomes(lab: &Lab, name: &str, program: &Path) {
@@ -25,25 +32,32 @@ fn becomes(lab: &Lab, name: &str, program: &Path) {
     std::os::unix::fs::symlink(program, link).unwrap();
 }
 
-fn a_client_hardly_notices_that_all_programs_are_replaced() {
-    for release in released() {
-        let lab = lab_of(3, false);
-        let old = lab.dir().join("program/released");
-        unpack_program(&release, &old);
-        becomes(&lab, "systole", &old);
-        becomes(&lab, "crm", &old);
-        let cluster = Cluster::found(&lab, None).unwrap();
-        on_stage_with(&lab, &cluster, crate::cluster::VIP, |stage| {
-            let end = AtomicBool::new(false);
-            let written = std::thread::scope(|scope| {
-                let writer = scope.spawn(|| write_on(stage, &old, &end));
-                replace_all(stage);
-                end.store(true, Ordering::SeqCst);
-                writer.join().unwrap()
-            });
-            check(stage, written);
-        });
+fn upgrade_from(commit: &str) {
+    let releases = released();
+    for release in &releases {
+        let name = release.file_name().unwrap().to_str().unwrap();
+        let covered = SCENARIOS.iter().any(|(it, _)| it.ends_with(name));
+        assert!(covered, "add a scenario for the release {name}");
     }
+    let Some(release) = releases.iter().find(|it| it.ends_with(commit)) else {
+        return crate::skip(&format!("the release {commit} is missing"));
+    };
+    let lab = lab_of(3, false);
+    let old = lab.dir().join("program/released");
+    unpack_program(release, &old);
+    becomes(&lab, "systole", &old);
+    becomes(&lab, "crm", &old);
+    let cluster = Cluster::found(&lab, None).unwrap();
+    on_stage_with(&lab, &cluster, crate::cluster::VIP, |stage| {
+        let end = AtomicBool::new(false);
+        let written = std::thread::scope(|scope| {
+            let writer = scope.spawn(|| write_on(stage, &old, &end));
+            replace_all(stage);
+            end.store(true, Ordering::SeqCst);
+            writer.join().unwrap()
+        });
+        check(stage, written);
+    });
 }
 
 /// Who leads comes last, as whoever reads the manual does it.

@@ -9,7 +9,10 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The released programs, one folder each; none, said aloud, where they are missing.
+/// The folder of the first release.
+const FIRST: &str = "d1bc13c";
+
+/// The released programs, one folder each, with the first release last; none, said aloud, where they are missing.
 pub(crate) fn released() -> Vec<PathBuf> {
     let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
     let mut folders = above.map(|folder| folder.join("shared/released"));
@@ -20,7 +23,8 @@ pub(crate) fn released() -> Vec<PathBuf> {
         .flatten()
         .flatten();
     let is_release = |path: &PathBuf| path.join("systole.xz").is_file();
-    let found: Vec<PathBuf> = entries.map(|it| it.path()).filter(is_release).collect();
+    let mut found: Vec<PathBuf> = entries.map(|it| it.path()).filter(is_release).collect();
+    found.sort_by_key(|path| (path.ends_with(FIRST), path.clone()));
     if found.is_empty() {
         assert!(
             std::env::var("CI").as_deref() != Ok("true"),
