@@ -471,7 +471,9 @@ impl Machine {
             return;
         };
         let per_node = usize::try_from(options::integer(&self.cib, "node-action-limit"));
-        let mut limits = Limits {
+        let limits = Limits {
+            // Stop budgets assume that independent resources stop in parallel.
+            exempts_stops: matches!(self.authority, Authority::Alone(_)),
             batch: usize::try_from(t.walk.graph.batch_limit).unwrap_or(0),
             per_node: match per_node {
                 Ok(0) | Err(_) => self.settings.actions_per_node.max(1),
@@ -481,10 +483,6 @@ impl Machine {
                 .ok()
                 .filter(|n| *n > 0),
         };
-        if matches!(self.authority, Authority::Alone(_)) {
-            // Stop budgets assume that independent resources stop in parallel.
-            (limits.batch, limits.per_node) = (0, usize::MAX);
-        }
         let cluster_delay = t.walk.graph.cluster_delay.ms;
         let fencing = t.walk.graph.fencing_timeout.ms;
         let deadline =

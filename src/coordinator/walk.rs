@@ -56,6 +56,8 @@ impl Turn {
 /// How much may be in flight at once.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Limits {
+    /// Stops, demotions and notifications begin regardless of the other limits.
+    pub(super) exempts_stops: bool,
     /// Synapses in all; 0 = no limit. // rules/cluster §9.2
     pub(super) batch: usize,
     /// Resource actions per node.
@@ -118,10 +120,14 @@ impl Walk {
             {
                 return false;
             }
+            let going_down = [Verb::Stop, Verb::Demote, Verb::Notify];
+            let is_exempt = limits.exempts_stops
+                && going_down
+                    .into_iter()
+                    .any(|verb| synapse.action.task == verb);
+            let has_room = || below_batch && self.node_has_room(&synapse.action, limits);
             synapse.action.kind == ActionKind::Pseudo
-                || (below_batch
-                    && self.node_has_room(&synapse.action, limits)
-                    && !blocked(&synapse.action))
+                || ((is_exempt || has_room()) && !blocked(&synapse.action))
         })?;
         self.ready.remove(&turn);
         let action = self.graph.synapses[turn.synapse].action.clone();
@@ -342,6 +348,7 @@ mod tests {
     #[test]
     fn no_more_is_in_flight_than_the_limits_allow() {
         let none = Limits {
+            exempts_stops: false,
             batch: 0,
             per_node: 10,
             migrations: None,
