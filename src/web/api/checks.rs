@@ -55,6 +55,10 @@ struct Fate {
     expected_ms: Option<u64>,
     all_times_known: Option<bool>,
     worst_ms: Option<u64>,
+    /// Its recovery begins this long after the failure, not counting a fence device's time.
+    wait_ms: Option<u64>,
+    /// What ends that wait: `fencing`, `watchdog`, `stop-budget` or `confirmation`.
+    wait_for: Option<String>,
 }
 
 /// What a node has left.
