@@ -163,6 +163,7 @@ pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeRepor
         sbd_defaults: match &dog {
             Some(dog) if !dog.disks.is_empty() => None,
             dog => std::fs::read_to_string(sbd::DEFAULTS)
+                .or_else(|_| std::fs::read_to_string("/etc/sysconfig/sbd"))
                 .ok()
                 .and_then(|text| sbd::as_node_toml(&text, dog.is_some())),
         },

@@ -228,7 +228,7 @@ pub struct Sbd {
 /// A watchdog, as it is configured.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watchdog {
-    /// `/dev/watchdog`; a file of another name stands in for a device.
+    /// A watchdog's character device, such as `/dev/watchdog`.
     pub device: PathBuf,
     /// It resets the machine when it was not fed for so long.
     #[serde(default = "watchdog_timeout")]

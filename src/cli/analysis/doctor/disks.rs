@@ -67,7 +67,9 @@ fn left_behind(report: &NodeReport) -> Option<Finding> {
         severity: Severity::Warning,
         kind: "sbd-defaults",
         object: node.clone(),
-        what: format!("/etc/default/sbd on {node} names disks, and its systole.toml does not"),
+        what: format!(
+            "/etc/default/sbd or /etc/sysconfig/sbd on {node} names disks, and its systole.toml does not"
+        ),
         why: "Systole reads its slot itself, and only where systole.toml says so; a watchdog can't be shared with the daemon of sbd.",
         command: format!(
             "systemctl disable --now sbd      (on {node}; then in its systole.toml: {lines})"
