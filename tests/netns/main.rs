@@ -43,6 +43,7 @@ mod secrets;
 mod service;
 mod shared_disk;
 mod states;
+mod takeover;
 mod talk;
 mod together;
 mod tutorials;
@@ -70,6 +71,7 @@ fn scenarios() -> Vec<Scenario> {
         states::SCENARIOS,
         service::SCENARIOS,
         cluster::SCENARIOS,
+        takeover::SCENARIOS,
         disks::SCENARIOS,
         shared_disk::SCENARIOS,
         two_nodes::SCENARIOS,

@@ -291,8 +291,10 @@ fn short_interruption_fences_nobody() {
         stage.lab.heal(REMOTE).unwrap();
         std::thread::sleep(Duration::from_secs(8));
         let log = stage.lab.switch_log();
-        let is_fencing = |line: &str| line.starts_with("off") || line.starts_with("reboot");
-        assert!(!log.iter().any(|(_, line)| is_fencing(line)), "{log:?}");
+        assert!(
+            !log.iter().any(|(_, line)| line.contains(REMOTE)),
+            "{log:?}"
+        );
         assert!(stage.lab.is_on(REMOTE));
         stage.recovers("d", REMOTE);
     });

@@ -26,7 +26,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
 ];
 
 /// What hosts run from now on when they run `name`.
-fn becomes(lab: &Lab, name: &str, program: &Path) {
+pub(crate) fn becomes(lab: &Lab, name: &str, program: &Path) {
     let link = lab.bin().join(name);
     std::fs::remove_file(&link).unwrap();
     std::os::unix::fs::symlink(program, link).unwrap();
@@ -82,13 +82,18 @@ fn replace_all(stage: &Stage<'_>) {
         }
     }
     becomes(stage.lab, "crm", &stage.lab.program());
+    await_our_level(stage.cluster);
+}
+
+/// Waits until the cluster uses everything that this release has.
+pub(crate) fn await_our_level(cluster: &Cluster<'_>) {
     let risen = || {
         let words = ["cluster", "status", "--json"];
-        let text = stage.cluster.crm("host1", &words).unwrap_or_default();
+        let text = cluster.crm("host1", &words).unwrap_or_default();
         let status: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
         status["more"]["level"]["now"] == Level::OURS.0
     };
-    stage.cluster.wait("the level", 30_000, risen).unwrap();
+    cluster.wait("the level", 30_000, risen).unwrap();
     // Leases of the new kind take over from the old ones.
     std::thread::sleep(Duration::from_secs(3));
 }

@@ -1,0 +1,217 @@
+//! Takeover, judged by a log that the resources' own agent and processes write.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+use std::thread::sleep;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use systole::demo::cluster::Cluster;
+use systole::demo::lab::Lab;
+
+use crate::cluster::lab_of;
+use crate::released::{released, unpack_program};
+use crate::upgrade::{await_our_level, becomes};
+
+pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+    (
+        "takeover::short_interruptions_stop_and_fence_nothing",
+        short_interruptions_stop_and_fence_nothing,
+    ),
+    (
+        "takeover::a_slow_stop_never_overlaps_its_successor",
+        a_slow_stop_never_overlaps_its_successor,
+    ),
+    (
+        "takeover::a_reload_causes_no_resource_action",
+        a_reload_causes_no_resource_action,
+    ),
+    (
+        "takeover::an_upgrade_from_d1bc13c_causes_no_resource_action",
+        || upgrade_causes_no_resource_action("d1bc13c"),
+    ),
+    (
+        "takeover::an_upgrade_from_e8396a7_causes_no_resource_action",
+        || upgrade_causes_no_resource_action("e8396a7"),
+    ),
+];
+
+/// Logs its actions. With `ticks` it runs a process that logs its node, and its stop takes 6 s.
+/// Like `ping` and database agents, it sets its attribute in every monitor.
+const AGENT: &str = r#"#!/bin/sh
+state="$HA_RSCTMP/logged-$OCF_RESOURCE_INSTANCE"
+node="$OCF_RESKEY_CRM_meta_on_node"
+publish() {
+    [ -z "$OCF_RESKEY_attribute" ] || attrd_updater -n "$OCF_RESKEY_attribute" -U 100
+}
+case "$1" in
+meta-data)
+    echo '<resource-agent name="logged"><parameters><parameter name="log"/><parameter name="ticks"/>
+<parameter name="attribute"/></parameters><actions><action name="start"/><action name="promote"/></actions></resource-agent>'
+    exit 0 ;;
+monitor)
+    [ -e "$state" ] || exit 7
+    publish
+    grep -q promoted "$state" && exit 8
+    exit 0 ;;
+start | stop | promote | demote) echo "$1 $OCF_RESOURCE_INSTANCE $node" >>"$OCF_RESKEY_log" ;;
+*) exit 3 ;;
+esac
+case "$1" in
+start)
+    : >"$state"
+    publish
+    [ -z "$OCF_RESKEY_ticks" ] ||
+        while [ -e "$state" ]; do echo "$node" >>"$OCF_RESKEY_ticks"; sleep 0.05; done </dev/null >/dev/null 2>&1 &
+    ;;
+stop) [ -z "$OCF_RESKEY_ticks" ] || sleep 6; rm -f "$state" ;;
+promote) echo promoted >"$state" ;;
+demote) : >"$state" ;;
+esac
+exit 0
+"#;
+
+/// A service on host2 whose stop takes longer than its grace.
+const SLOW: &str = "primitive slow ocf:systole:logged params log=LOG ticks=TICKS op monitor interval=2s\n\
+                    location at slow 100: host2\n";
+
+/// A promotable clone, and a service that needs the attribute of a ping clone.
+const DEPENDENT: &str = "primitive ping ocf:systole:logged params log=LOG attribute=pingd op monitor interval=2s\n\
+    clone pings ping\n\
+    primitive db ocf:systole:logged params log=LOG attribute=master-db \
+    op monitor interval=2s op monitor interval=3s role=Promoted\n\
+    clone dbs db meta promotable=true\n\
+    primitive app ocf:systole:logged params log=LOG op monitor interval=2s\n\
+    location connected app rule -inf: not_defined pingd or pingd lte 0\n";
+
+const POWER: &str = "primitive power stonith:fence_hook params hook=/run/systole-lab/bin/fence_netns pcmk_host_check=none\n\
+                     property stonith-enabled=true\n";
+const NO_FENCING: &str = "property stonith-enabled=false\n";
+
+struct Logged<'a> {
+    lab: &'a Lab,
+    cluster: Cluster<'a>,
+}
+
+impl<'a> Logged<'a> {
+    /// A cluster that runs the configuration, once the log has all of `awaited`.
+    fn start(lab: &'a Lab, configuration: &[&str], awaited: &[&str]) -> Self {
+        let cluster = Cluster::found(lab, None).unwrap();
+        cluster.await_all_online(60_000).unwrap();
+        for host in lab.names() {
+            let agent = lab.disk(&host).join("agents/ocf/systole/logged");
+            std::fs::write(&agent, AGENT).unwrap();
+            std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        let it = Self { lab, cluster };
+        let text = (configuration.concat() + "rsc_defaults resource-stickiness=1000\n")
+            .replace("LOG", it.file("actions").to_str().unwrap())
+            .replace("TICKS", it.file("ticks").to_str().unwrap());
+        it.cluster.load(&text).unwrap();
+        let has_all = || awaited.iter().all(|line| it.read("actions").contains(line));
+        it.cluster.wait("the resources", 60_000, has_all).unwrap();
+        it.settle();
+        it
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.lab.disk("host1").with_file_name(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        std::fs::read_to_string(self.file(name)).unwrap_or_default()
+    }
+
+    fn settle(&self) {
+        sleep(Duration::from_secs(3));
+        self.cluster.anywhere(&["cluster", "wait", "60"]).unwrap();
+    }
+
+    /// Restarts each daemon as `systemctl reload` does.
+    fn restart_all(&self, signal: Signal) {
+        for host in self.lab.names() {
+            let daemon = self.cluster.daemon(&host).unwrap();
+            self.cluster.signal_daemon(&host, signal).unwrap();
+            self.lab.ended(&daemon, Duration::from_secs(30)).unwrap();
+            self.cluster.start_daemon(&host).unwrap();
+            self.cluster.await_all_online(60_000).unwrap();
+            self.settle();
+        }
+    }
+}
+
+// rules/safety S16
+fn short_interruptions_stop_and_fence_nothing() {
+    let lab = lab_of(3, false);
+    let it = Logged::start(&lab, &[NO_FENCING, SLOW], &["start slow host2"]);
+    it.cluster.await_level(30_000).unwrap();
+    let (before, all) = (it.read("actions"), lab.names());
+    for fencing in [NO_FENCING, POWER] {
+        it.cluster.load(fencing).unwrap();
+        it.settle();
+        for hosts in [&all[1..2], &all[..]] {
+            hosts.iter().for_each(|host| lab.cut(host).unwrap());
+            sleep(Duration::from_secs(3));
+            hosts.iter().for_each(|host| lab.heal(host).unwrap());
+            sleep(Duration::from_secs(5));
+        }
+    }
+    assert_eq!(it.read("actions"), before);
+    assert!(all.iter().all(|host| lab.is_on(host)));
+}
+
+// rules/safety S1
+fn a_slow_stop_never_overlaps_its_successor() {
+    let lab = lab_of(3, false);
+    let it = Logged::start(&lab, &[NO_FENCING, SLOW], &["start slow host2"]);
+    it.cluster.await_level(30_000).unwrap();
+    lab.cut("host2").unwrap();
+    let moved = || it.read("ticks").lines().any(|host| host != "host2");
+    it.cluster.wait("the takeover", 60_000, moved).unwrap();
+    sleep(Duration::from_secs(6));
+    let ticks = it.read("ticks");
+    let mut turns: Vec<&str> = ticks.lines().collect();
+    turns.dedup();
+    assert_eq!(turns.len(), 2, "{turns:?}");
+}
+
+const RUNNING: [&str; 2] = ["promote db", "start app"];
+
+fn a_reload_causes_no_resource_action() {
+    let lab = lab_of(3, false);
+    let it = Logged::start(&lab, &[NO_FENCING, DEPENDENT], &RUNNING);
+    it.cluster.await_level(30_000).unwrap();
+    let before = it.read("actions");
+    it.restart_all(Signal::USR2);
+    assert_eq!(it.read("actions"), before);
+}
+
+/// The documented procedure: maintenance mode while an older release may lead.
+fn upgrade_causes_no_resource_action(commit: &str) {
+    let Some(release) = released().into_iter().find(|it| it.ends_with(commit)) else {
+        return crate::skip(&format!("the release {commit} is missing"));
+    };
+    let lab = lab_of(3, false);
+    let old = lab.dir().join("program/released");
+    unpack_program(&release, &old);
+    becomes(&lab, "systole", &old);
+    becomes(&lab, "crm", &old);
+    let it = Logged::start(&lab, &[NO_FENCING, DEPENDENT], &RUNNING);
+    let before = it.read("actions");
+    it.cluster.load("property maintenance-mode=true\n").unwrap();
+    it.settle();
+    becomes(&lab, "systole", &lab.program());
+    // The first release has no reload; its package upgrade kills the daemon.
+    it.restart_all(if commit == "d1bc13c" {
+        Signal::KILL
+    } else {
+        Signal::USR2
+    });
+    becomes(&lab, "crm", &lab.program());
+    await_our_level(&it.cluster);
+    it.cluster
+        .load("property maintenance-mode=false\n")
+        .unwrap();
+    it.settle();
+    assert_eq!(it.read("actions"), before);
+}
