@@ -10,7 +10,7 @@ const SUSPICIONS: [(&str, &str); 7] = [
     ("coordinates from term ", "an election"),
     ("the run lease has run out", LEASE_LOST),
     ("has lost touch with the majority", "a node acts alone"),
-    ("killing it and stopping them", "a guard ended a daemon"),
+    ("resources in time: killed it", "a guard ended a daemon"),
     ("the disk below ", "a disk was called hanging"),
     ("Event failed", "an operation failed"),
 ];

@@ -2,6 +2,7 @@
 
 use crate::fencing_live::Cluster;
 
+// rules/cluster §8.6
 #[test]
 fn pushing_a_cib_saved_before_a_move_keeps_the_live_status() {
     let cluster = Cluster::start();

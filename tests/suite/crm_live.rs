@@ -382,5 +382,6 @@ fn an_error_message_with_colours_is_recorded_and_the_daemon_starts_again() {
     node.daemon = one_node::spawn(&node.home());
     node.wait_until_ready();
     assert!(node.ok("crm configure show").contains("primitive c "));
-    assert!(node.ok("crm_mon -1").contains("connection refused"));
+    // The fail count outlives the restart, so the start is not tried again.
+    assert!(node.ok("crm_mon -1f").contains("fail-count=1000000"));
 }

@@ -1,6 +1,8 @@
 //! What people see and rely on, tried with the program itself: one test program, since each one more is linked with all of
 //! the library.
 
+#[path = "../support/fixtures.rs"]
+mod fixtures;
 mod one_node;
 
 mod admission;

@@ -14,24 +14,14 @@ const FIRST: &str = "d1bc13c";
 
 /// The released programs, one folder each, with the first release last; none, said aloud, where they are missing.
 pub(crate) fn released() -> Vec<PathBuf> {
-    let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
-    let mut folders = above.map(|folder| folder.join("shared/released"));
-    let folder = folders.find(|folder| folder.is_dir());
-    let entries = folder
-        .iter()
-        .flat_map(std::fs::read_dir)
-        .flatten()
-        .flatten();
+    let Some(folder) = crate::fixtures::shared("released") else {
+        return Vec::new();
+    };
+    let entries = std::fs::read_dir(folder).expect("readable").flatten();
     let is_release = |path: &PathBuf| path.join("systole.xz").is_file();
     let mut found: Vec<PathBuf> = entries.map(|it| it.path()).filter(is_release).collect();
     found.sort_by_key(|path| (path.ends_with(FIRST), path.clone()));
-    if found.is_empty() {
-        assert!(
-            std::env::var("CI").as_deref() != Ok("true"),
-            "CI=true, and there are no released programs (shared/released) beside the project"
-        );
-        eprintln!("SKIPPED: no released programs (shared/released) beside the project");
-    }
+    crate::fixtures::require(!found.is_empty(), "shared/released has no release");
     found
 }
 

@@ -13,7 +13,7 @@
 
 use std::fs;
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
@@ -115,14 +115,7 @@ fn our_check_and_our_grammars_agree() {
 
 /// The folder of recorded CIBs: in what SYSTOLE_CONFORMANCE names, or in `shared` beside the project.
 fn recorded() -> Option<PathBuf> {
-    let given = std::env::var_os("SYSTOLE_CONFORMANCE").map(PathBuf::from);
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .ancestors()
-        .map(|folder| folder.join("shared/conformance/scheduler/cases"));
-    let mut folders = given.into_iter().chain(beside);
-    folders
-        .find(|folder| folder.join("xml").is_dir())
-        .map(|folder| folder.join("xml"))
+    Some(crate::fixtures::scheduler_cases()?.join("xml"))
 }
 
 /// The system's own comes first: it is the one for which packages bring lxml.

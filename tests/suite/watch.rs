@@ -14,9 +14,7 @@ const PEER: &str = "/usr/sbin/crm_simulate";
 
 /// The recorded cases beside the project.
 fn cases() -> Option<PathBuf> {
-    let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
-    let mut folders = above.map(|folder| folder.join("shared/conformance/scheduler/cases/xml"));
-    folders.find(|folder| folder.is_dir())
+    Some(crate::fixtures::scheduler_cases()?.join("xml"))
 }
 
 fn watch(words: &[&str]) -> Output {

@@ -283,7 +283,10 @@ fn what_was_decided_under_an_authority_that_is_gone_is_not_done() {
     assert!(node.does(write(2)).is_empty(), "it was decided before");
     node.step(Event::Coordinator(Wanted::Heard));
     let told = node.does(write(3));
-    assert!(told[1].starts_with("coordinator: Written"), "{told:?}");
+    assert!(
+        told.last().unwrap().starts_with("coordinator: Written"),
+        "{told:?}"
+    );
 }
 
 #[test]
