@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::cib;
 use crate::clock::wall_s;
+use crate::coordinator::ownership;
 use crate::executor::{self, Report};
 use crate::node::reports::{Life, Waiting};
 use crate::node::stop_rules::StopRules;
@@ -31,6 +32,9 @@ pub(super) struct Writer {
 
 /// Between two attempts at the same write.
 const AGAIN: Duration = Duration::from_millis(50);
+
+/// A healthy migration target answers within one tick of its daemon.
+const FOR_PROMISES: Duration = Duration::from_secs(1);
 
 impl Writer {
     /// Starts the task.
@@ -129,6 +133,7 @@ impl Task {
                 ..cib::Origin::default()
             };
             let command = command.from(origin).at(wall_s());
+            let targets = crate::node::guarded_targets(&cib, &command, &self.me.to_string());
             let (client, seq) = self.raft.next_write();
             let write = ClientWrite::cib(client, seq, command);
             let written = tokio::select! {
@@ -141,8 +146,26 @@ impl Task {
                 }
             }
             let written = matches!(written, Written::Yes);
+            if written {
+                self.await_promises(&targets).await;
+            }
             self.tell(batch.confirmations(written)).await;
         }
+    }
+
+    /// Delays migrations until their targets have promised to reset when they lose their lease.
+    /// Without that promise a migration is still safe, but the loss of its target blocks recovery.
+    async fn await_promises(&self, targets: &[(String, String)]) {
+        let has_promised = |(node_id, resource): &(String, String)| {
+            ownership::find(&self.raft.local().cib, node_id, resource)
+                .is_some_and(ownership::Owner::resets_on_loss)
+        };
+        let all = async {
+            while !targets.iter().all(has_promised) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let _ = tokio::time::timeout(FOR_PROMISES, all).await;
     }
 
     async fn tell(&self, events: impl IntoIterator<Item = executor::Event>) {

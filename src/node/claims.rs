@@ -2,7 +2,7 @@
 
 use super::stop_rules::StopRules;
 use crate::cib::status::node_state::{NodeState, Place};
-use crate::cib::{Cib, Command};
+use crate::cib::{Cib, Command, Op};
 use crate::coordinator::{self, ownership};
 use crate::executor::{Execution, Report};
 use crate::terms::{ExecStatus, OcfExit, RscId, Verb};
@@ -116,6 +116,25 @@ impl Claims<'_> {
             _ => owner,
         }
     }
+}
+
+/// The migration targets that a write claims and that have a watchdog, as node id and resource.
+pub(crate) fn guarded_targets(cib: &Cib, write: &Command, source: &str) -> Vec<(String, String)> {
+    if let Op::CommitTransaction(parts) = &write.op {
+        let targets = parts.iter().map(|part| guarded_targets(cib, part, source));
+        return targets.flatten().collect();
+    }
+    let target = |owner: &Element| {
+        let node_id = owner.get("node-id").filter(|id| *id != source)?;
+        let state = cib.status()?.child_by_id("node_state", node_id)?;
+        state.get("watchdog-ms").filter(|ms| *ms != "0")?;
+        Some((node_id.to_owned(), owner.get("resource")?.to_owned()))
+    };
+    let elements = write.input.iter().flat_map(Element::descendants);
+    elements
+        .filter(|it| it.is("owner"))
+        .filter_map(target)
+        .collect()
 }
 
 /// Fence devices run nowhere, and a connection ends with its daemon.

@@ -17,6 +17,7 @@ pub(crate) mod stop_rules;
 pub(crate) mod survivor;
 pub(crate) mod words;
 
+pub(crate) use claims::guarded_targets;
 pub use machine::Machine;
 pub(crate) use machine::loss_timeout_ms;
 pub use vocab::{Effect, Event, Lease, Member, Now, Settings};
