@@ -50,6 +50,8 @@ pub(super) struct Takeover {
     short_leases: BTreeSet<NodeId>,
     /// Two-node mode: the peer's power device reports it as off.
     pub(super) peer_is_off: bool,
+    /// Two-node mode: the peer was being fenced at the last tick.
+    is_fencing_peer: bool,
 }
 
 /// What the fencer needs to know of other nodes.
@@ -184,6 +186,7 @@ impl Machine {
     /// Changes are collected between ticks: a mass start changes the record thousands of times.
     pub(super) fn takeover_tick(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         self.review_takeover(now, false, effects);
+        self.withdraw_obsolete_fencing(now, effects);
         let is_leased = !self.alone && self.knowledge.held != Some(false);
         let Some(takeover) = &mut self.takeover else {
             return;
@@ -209,6 +212,19 @@ impl Machine {
         }
         self.pass_on_lapses(now, effects);
         self.query_power(now, effects);
+    }
+
+    /// Two-node mode: a request that waits for its delay must not hit a peer that has restarted since.
+    fn withdraw_obsolete_fencing(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        use crate::raft::TwoNodePhase::{Alone, Deciding, Fencing};
+        let Some(takeover) = &mut self.takeover else {
+            return;
+        };
+        let was_fencing =
+            std::mem::replace(&mut takeover.is_fencing_peer, now.two_node == Some(Fencing));
+        if was_fencing && !matches!(now.two_node, Some(Fencing | Deciding | Alone)) {
+            self.on_peer_returned(effects);
+        }
     }
 
     /// Tells the coordinator of a lapse once it is long enough to release something.

@@ -361,3 +361,22 @@ fn a_coordinator_hears_once_how_the_peer_of_two_died() {
     place(&told, "coordinator: Leader(Term(5))");
     assert!(!told.iter().any(|one| one.starts_with(&died)), "{told:?}");
 }
+
+#[test]
+fn in_two_node_mode_fencing_is_withdrawn_when_the_peer_has_restarted() {
+    let withdraws_after = |phase| {
+        let mut node = Node::new().with_lease();
+        node.step(Event::OwnershipKept);
+        let mut tick_in = |phase| {
+            node.now.two_node = Some(phase);
+            let (active, busy) = (false, false);
+            let told = node.step(Event::Tick { active, busy });
+            told.iter()
+                .any(|it| matches!(it, Effect::Fencer(crate::fencer::Event::Withdraw(_))))
+        };
+        assert!(!tick_in(TwoNodePhase::Fencing));
+        tick_in(phase)
+    };
+    assert!(withdraws_after(TwoNodePhase::Together));
+    assert!(!withdraws_after(TwoNodePhase::Alone));
+}
