@@ -72,12 +72,6 @@ const PRIMITIVE: &[Opt] = &[
         Some("true"),
         "what it is colocated with may move because of it",
     ),
-    opt(
-        "stop-grace",
-        "time",
-        Some("2s"),
-        "without a fence device: time for a clean stop on a node that has lost its lease, before its processes are killed",
-    ),
     choice(
         "target-role",
         &["Stopped", "Started", "Unpromoted", "Promoted"],
