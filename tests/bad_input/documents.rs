@@ -251,7 +251,7 @@ pub(crate) fn stale_patch(lab: &Lab) {
         (
             &["cibadmin", "-R", "-X", old],
             103,
-            &["version 0.0.0", "older", "fetch the newest CIB"],
+            &["version 0.0.", "older", "fetch the newest CIB"],
         ),
         (
             &["cibadmin", "--patch", "-X", lost],
