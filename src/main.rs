@@ -250,6 +250,9 @@ fn virtual_server(args: &[String]) -> Option<u8> {
 }
 
 fn main() -> ExitCode {
+    if let Some(code) = systole::process::launch_if_called() {
+        return ExitCode::from(code);
+    }
     let texts: Vec<String> = std::env::args_os()
         .map(|arg| arg.to_string_lossy().into_owned())
         .collect();

@@ -8,6 +8,7 @@
 
 mod control_group;
 mod holder;
+mod launcher;
 mod leftovers;
 pub mod names;
 pub mod pipe;
@@ -18,6 +19,8 @@ mod usage;
 
 pub use control_group::ControlGroup;
 pub use holder::cannot_listen;
+#[doc(hidden)]
+pub use launcher::launch_if_called;
 pub use leftovers::{Marked, kill_leftovers, kill_marked};
 pub use priority::favour_this_thread;
 pub use streams::Captured;
@@ -143,11 +146,15 @@ pub enum How {
     CannotExec(i32, String),
 }
 
+/// How often a program that is still being written is tried again.
+const BUSY_TRIES: usize = 20;
 /// How long a killed group may take to be gone before we go on without it.
 const AFTER_KILL: Duration = Duration::from_secs(5);
 /// Runs a program to its end, or to its time limit, or until `stop` is done.
-pub async fn run(spec: Spec, stop: impl Future<Output = ()>) -> Ended {
+pub async fn run(mut spec: Spec, stop: impl Future<Output = ()>) -> Ended {
     let started = Instant::now();
+    let program = spec.program.clone();
+    let is_launched = launcher::wrap(&mut spec);
     let mut child = match spawn_patiently(&spec).await {
         Ok(child) => child,
         Err(error) => return cannot_exec(&spec, &error),
@@ -166,7 +173,7 @@ pub async fn run(spec: Spec, stop: impl Future<Output = ()>) -> Ended {
         .and_then(|(dir, pid)| Registered::new(dir, pid));
     let mut out = Stream::new(child.stdout.take(), spec.output_limit);
     let mut err = Stream::new(child.stderr.take(), spec.output_limit);
-    let mut input = Input::new(child.stdin.take(), spec.stdin.unwrap_or_default());
+    let mut input = Input::new(child.stdin.take(), spec.stdin.take().unwrap_or_default());
     // Far enough to never be reached, near enough to never overflow.
     let limit = spec
         .timeout
@@ -179,12 +186,15 @@ pub async fn run(spec: Spec, stop: impl Future<Output = ()>) -> Ended {
             () = out.fill(), if out.open() => {}
             () = err.fill(), if err.open() => {}
             () = input.feed(), if input.open() => {}
-            () = &mut deadline => break end_by_force(&spec.program, child, pid, spec.kill, How::TimedOut).await,
-            () = &mut stop => break end_by_force(&spec.program, child, pid, spec.kill, How::Stopped).await,
+            () = &mut deadline => break end_by_force(&program, child, pid, spec.kill, How::TimedOut).await,
+            () = &mut stop => break end_by_force(&program, child, pid, spec.kill, How::Stopped).await,
         }
     };
     out.drain();
     err.drain();
+    if is_launched && let Some(error) = launcher::exec_error(&how, &err.kept.text()) {
+        return cannot_exec(&spec, &error);
+    }
     let run_ms = started.elapsed().as_millis() as u64;
     Ended {
         how,
@@ -200,7 +210,9 @@ async fn spawn_patiently(spec: &Spec) -> io::Result<Child> {
     let mut tries = 0;
     loop {
         match spawn(spec) {
-            Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy && tries < 20 => {
+            Err(error)
+                if error.kind() == io::ErrorKind::ExecutableFileBusy && tries < BUSY_TRIES =>
+            {
                 tries += 1;
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }

@@ -19,6 +19,7 @@ mod first_day;
 mod import;
 mod interface;
 mod languages;
+mod launcher;
 mod manual;
 mod metrics;
 mod ocf_tester;

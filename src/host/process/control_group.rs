@@ -31,8 +31,7 @@ impl ControlGroup {
         &self.path
     }
 
-    /// Moves a process in. Gap: the program may have forked before; without unsafe code there is no way to spawn
-    /// into a group. The window is the time between `execve` and this write.
+    /// Moves a process in, where there is no launcher. What it has forked before stays outside.
     pub(super) fn enter(&self, pid: Pid) {
         let file = self.path.join("cgroup.procs");
         if let Err(error) = std::fs::write(&file, pid.as_raw_nonzero().to_string()) {

@@ -1,0 +1,72 @@
+//! Starts a program inside its cgroup.
+//!
+//! Moving a process takes milliseconds, in which an agent can fork a service that then stays
+//! outside and survives `cgroup.kill`. Safe Rust cannot run code between fork and exec, so this
+//! program is executed first: it joins the cgroup and then becomes the agent.
+
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use super::{How, Spec};
+
+/// The name by which the program is called as the launcher.
+const NAME: &str = "systole-launch";
+/// A launcher that cannot execute the agent prints this and the error number, and exits with [`FAILED`].
+const ERROR_PREFIX: &str = "systole-launch: errno ";
+const FAILED: u8 = 127;
+
+/// Other programs that link this library have no launcher.
+static IS_AVAILABLE: AtomicBool = AtomicBool::new(false);
+
+/// For `main`: acts as the launcher if called by its name, and otherwise makes it available.
+#[doc(hidden)]
+pub fn launch_if_called() -> Option<u8> {
+    let mut args = std::env::args_os();
+    if args.next().is_none_or(|name| name != NAME) {
+        IS_AVAILABLE.store(true, Ordering::Relaxed);
+        return None;
+    }
+    let (group, program, called) = (args.next()?, args.next()?, args.next()?);
+    // Outside its cgroup a resource still runs; it only does not count as contained.
+    let procs = Path::new(&group).join("cgroup.procs");
+    let _ = std::fs::write(procs, std::process::id().to_string());
+    #[expect(clippy::disallowed_methods, reason = "this is part of the only spawn")]
+    let mut command = std::process::Command::new(program);
+    command.arg0(called).args(args);
+    let mut error = command.exec();
+    for _ in 0..super::BUSY_TRIES {
+        if error.kind() != io::ErrorKind::ExecutableFileBusy {
+            break;
+        }
+        std::thread::sleep(Duration::from_millis(5));
+        error = command.exec();
+    }
+    let number = error.raw_os_error().unwrap_or(0);
+    let _ = write!(io::stderr(), "{ERROR_PREFIX}{number}");
+    Some(FAILED)
+}
+
+/// Rewrites a spec so that the launcher puts its program into the cgroup. False if it is unchanged.
+pub(super) fn wrap(spec: &mut Spec) -> bool {
+    let is_possible = IS_AVAILABLE.load(Ordering::Relaxed) && spec.run_as.is_none();
+    let Some(group) = spec.group.take_if(|_| is_possible) else {
+        return false;
+    };
+    // This link also works after an upgrade has replaced the file.
+    let program = std::mem::replace(&mut spec.program, "/proc/self/exe".into());
+    let called = spec.called.replace(NAME.into());
+    let called = called.unwrap_or_else(|| program.clone().into());
+    let first: [OsString; 3] = [group.path().into(), program.into(), called];
+    spec.args.splice(..0, first);
+    true
+}
+
+/// The error of a launcher that could not execute its program.
+pub(super) fn exec_error(how: &How, stderr: &str) -> Option<io::Error> {
+    let number = stderr.strip_prefix(ERROR_PREFIX)?.parse().ok()?;
+    (*how == How::Exited(FAILED.into())).then(|| io::Error::from_raw_os_error(number))
+}
