@@ -95,6 +95,8 @@ pub struct Machine {
     evicted: BTreeSet<(NodeId, String)>,
     /// How each node's incarnation began.
     startups: BTreeMap<NodeId, Startup>,
+    /// Nodes whose entry in `startups` belongs to an incarnation that `peers` does not name yet.
+    announced: BTreeSet<NodeId>,
     /// Leadership was offered to another node so that it can fence this one.
     offered_handover: bool,
     plan_failure: Option<String>,
@@ -184,6 +186,7 @@ impl Machine {
             probed_again: BTreeSet::new(),
             evicted: BTreeSet::new(),
             startups: BTreeMap::new(),
+            announced: BTreeSet::new(),
             offered_handover: false,
             plan_failure: None,
             hand_over_after: None,
@@ -205,10 +208,21 @@ impl Machine {
                 self.ensure_nodes(effects);
                 self.welcome(&known, effects);
             }
-            Event::Peer(id, peer) => self.on_peer(id, peer, effects),
+            Event::Peer(id, peer) => {
+                self.announced.remove(&id);
+                self.on_peer(id, peer, effects);
+            }
             Event::Pledged(id, pledge) => drop(self.pledges.insert(id, pledge)),
             Event::OwnershipKept => self.checks_ownership = true,
-            Event::Started(id, startup) => drop(self.startups.insert(id, startup)),
+            Event::Started(id, startup) => {
+                if self
+                    .startups
+                    .insert(id, startup)
+                    .is_some_and(|known| known != startup)
+                {
+                    self.announced.insert(id);
+                }
+            }
             Event::Lapsed(id, lapse) => self.on_lapse(id, lapse, effects),
             Event::PlanFailed { plan, why } => self.on_plan_failed(now, plan, why, effects),
             Event::CibChanged { before, after } => self.on_cib(&before, after, effects),
@@ -295,6 +309,7 @@ impl Machine {
         self.ended.clear();
         self.pledges.clear();
         self.startups.clear();
+        self.announced.clear();
         self.evicted.clear();
         self.probed_again.clear();
         self.offered_handover = false;

@@ -322,7 +322,15 @@ impl Machine {
             let proof = join::proof_of(by_options, pledge);
             let wanted = join::wanted(peer, state, proof, late);
             let under_way = self.writes.values().any(|p| *p == Purpose::Membership(id));
-            if under_way || join::is_so(wanted, state, pledge) {
+            if under_way {
+                continue;
+            }
+            if join::is_so(wanted, state, pledge) {
+                if let (Peer::Alive { .. }, Wanted::Here(_)) = (peer, wanted)
+                    && let Some(command) = self.missing_boot(id)
+                {
+                    self.write(Purpose::Membership(id), command, effects);
+                }
                 continue;
             }
             let text = match wanted {

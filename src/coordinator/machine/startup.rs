@@ -69,6 +69,16 @@ impl Machine {
         commands
     }
 
+    /// The write that records the boot of a node which joined while an older level or leader was in force.
+    pub(super) fn missing_boot(&self, id: NodeId) -> Option<Command> {
+        let is_current = !self.announced.contains(&id);
+        let boot = Some(self.startup_of(id).boot).filter(|boot| *boot != 0 && is_current)?;
+        let recorded = join::state_of(&self.cib, id)?.get(BOOT);
+        let state = Element::new("node_state").with("id", id.to_string());
+        (recorded != Some(&boot.to_string()))
+            .then(|| Command::modify("status", state.with(BOOT, boot.to_string())))
+    }
+
     fn has_tickets(&self) -> bool {
         let tickets = self.cib.status().and_then(|status| status.child("tickets"));
         tickets.is_some_and(Element::has_children)

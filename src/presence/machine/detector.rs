@@ -107,6 +107,11 @@ impl Machine {
                 lead.told.insert(id, state);
                 effects.push(Effect::Peer(id, state));
             }
+            // A node that joined below cluster level 2 says how it began only later.
+            let is_alive = matches!(state, Some(PeerState::Alive { .. }));
+            if is_alive && lead.startups.insert(id, startup).unwrap_or_default() != startup {
+                effects.push(Effect::Startup(id, startup));
+            }
             if let Some(pledge) = pledge.filter(|pledge| lead.pledges.get(&id) != Some(pledge)) {
                 lead.pledges.insert(id, pledge);
                 effects.push(Effect::Pledged(id, pledge));

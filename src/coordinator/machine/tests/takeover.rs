@@ -235,3 +235,13 @@ fn a_policy_that_keeps_panicking_is_reported_and_leadership_is_handed_over() {
     }
     assert!(handed_over);
 }
+
+#[test]
+fn the_boot_of_a_node_that_has_already_joined_is_recorded() {
+    let mut w = World::new(&[]);
+    w.lead();
+    let (boot, resumed) = (77, false);
+    w.step(Event::Started(H2, Startup { boot, resumed }));
+    let state = crate::coordinator::state_of(&w.cib, H2).unwrap();
+    assert_eq!(state.get(crate::coordinator::BOOT), Some("77"));
+}
