@@ -6,6 +6,7 @@
 mod vocab;
 
 mod boot;
+mod containment;
 mod digests;
 mod local;
 mod machine;

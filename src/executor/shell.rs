@@ -18,7 +18,7 @@ use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, OpKey, RscId, Stand
 use super::agent::find::{self, NotFound};
 use super::agent::{Place, lsb, metadata, ocf, systemd};
 use super::calls::Calls;
-use super::local::{Local, Observed};
+use super::local::Local;
 use super::machine::{Machine, Now};
 use super::said::{self, Heard, Said, Words};
 use super::vocab::{
@@ -413,7 +413,8 @@ impl Shell {
 
         let (register, said) = (self.register.clone(), Arc::clone(&self.said));
         self.local.prepare(&mut call);
-        let (local, observed) = (Arc::clone(&self.local), Observed::from(&call));
+        let local = Arc::clone(&self.local);
+        let observed = local.before(&call, group.as_ref());
         let ready = self.ready.clone().filter(|_| call.task == Verb::Start);
         tokio::spawn(async move {
             // These leave nothing behind that a group would have to hold, and moving into one takes time.
@@ -436,7 +437,7 @@ impl Shell {
                 }
                 Err(why) => Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why),
             };
-            local.observe(&observed, &outcome, group.as_ref());
+            local.observe(&observed, &outcome);
             if let Some(group) = group.filter(|_| last) {
                 group.remove();
             }

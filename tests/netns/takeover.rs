@@ -23,6 +23,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         a_slow_stop_never_overlaps_its_successor,
     ),
     (
+        "takeover::a_helper_in_the_cgroup_does_not_shorten_the_stop_budget",
+        a_helper_in_the_cgroup_does_not_shorten_the_stop_budget,
+    ),
+    (
         "takeover::a_reload_causes_no_resource_action",
         a_reload_causes_no_resource_action,
     ),
@@ -75,6 +79,22 @@ exit 0
 const SLOW: &str = "primitive slow ocf:systole:logged params log=LOG ticks=TICKS op monitor interval=2s\n\
                     location at slow 100: host2\n";
 
+/// The same service outside its cgroup.
+const DELEGATED: &str = "primitive slow ocf:vendor:delegating params log=LOG ticks=TICKS \
+                         op monitor interval=2s op stop timeout=8s\n\
+                         location at slow 100: host2\n";
+
+/// Leaves a helper in the resource's cgroup. The service runs in the daemon's cgroup and without the
+/// agent's environment, as if another daemon had started it.
+const DELEGATING_AGENT: &str = r#"#!/bin/sh
+agent="$(dirname "$0")/../systole/logged"
+[ "$1" = start ] || exec "$agent" "$1"
+sleep 600 </dev/null >/dev/null 2>&1 &
+cgroup="$(findmnt -nt cgroup2 -o TARGET | head -1)$(sed -n 's/^0:://p' "/proc/$PPID/cgroup")"
+echo $$ >"$cgroup/cgroup.procs"
+exec env -u SYSTOLE_NODE "$agent" start
+"#;
+
 /// A promotable clone, and a service that needs the attribute of a ping clone.
 const DEPENDENT: &str = "primitive ping ocf:systole:logged params log=LOG attribute=pingd op monitor interval=2s\n\
     clone pings ping\n\
@@ -99,9 +119,15 @@ impl<'a> Logged<'a> {
         let cluster = Cluster::found(lab, None).unwrap();
         cluster.await_all_online(60_000).unwrap();
         for host in lab.names() {
-            let agent = lab.disk(&host).join("agents/ocf/systole/logged");
-            std::fs::write(&agent, AGENT).unwrap();
-            std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755)).unwrap();
+            for (name, text) in [
+                ("systole/logged", AGENT),
+                ("vendor/delegating", DELEGATING_AGENT),
+            ] {
+                let agent = lab.disk(&host).join("agents/ocf").join(name);
+                std::fs::create_dir_all(agent.parent().unwrap()).unwrap();
+                std::fs::write(&agent, text).unwrap();
+                std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755)).unwrap();
+            }
         }
         let it = Self { lab, cluster };
         let text = (configuration.concat() + "rsc_defaults resource-stickiness=1000\n")
@@ -164,8 +190,19 @@ fn short_interruptions_stop_and_fence_nothing() {
 fn a_slow_stop_never_overlaps_its_successor() {
     let lab = lab_of(3, false);
     let it = Logged::start(&lab, &[NO_FENCING, SLOW], &["start slow host2"]);
+    cut_off_and_expect_no_overlap(&it);
+}
+
+// rules/safety S1
+fn a_helper_in_the_cgroup_does_not_shorten_the_stop_budget() {
+    let lab = lab_of(3, false);
+    let it = Logged::start(&lab, &[NO_FENCING, DELEGATED], &["start slow host2"]);
+    cut_off_and_expect_no_overlap(&it);
+}
+
+fn cut_off_and_expect_no_overlap(it: &Logged<'_>) {
     it.cluster.await_level(30_000).unwrap();
-    lab.cut("host2").unwrap();
+    it.lab.cut("host2").unwrap();
     let moved = || it.read("ticks").lines().any(|host| host != "host2");
     it.cluster.wait("the takeover", 60_000, moved).unwrap();
     sleep(Duration::from_secs(6));

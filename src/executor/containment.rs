@@ -1,0 +1,183 @@
+//! Whether killing a resource's cgroup ends the resource.
+//!
+//! Processes in the cgroup do not prove it: an agent may leave a helper there and have another
+//! daemon run the service. So a resource is also in doubt while a process that was created outside
+//! the cgroup during its start is alive, or while the cgroup holds a client of another supervisor.
+//! An unrelated process can raise a false doubt, which only makes a failover slower.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::unix::fs::DirEntryExt as _;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::XattrFlags;
+use rustix::time::{ClockId, clock_gettime};
+
+/// Programs that stay in the foreground for a service which runs in another cgroup.
+const DELEGATING_CLIENTS: [&str; 14] = [
+    "conmon",
+    "crun",
+    "ctr",
+    "docker",
+    "docker-compose",
+    "lxc-start",
+    "machinectl",
+    "nerdctl",
+    "podman",
+    "podman-compose",
+    "runc",
+    "systemd-nspawn",
+    "systemd-run",
+    "virsh",
+];
+
+/// The extended attribute of a cgroup that carries a verdict across restarts of the daemon.
+const VERIFIED: &str = "user.systole.contained";
+
+/// The unit of times in `/proc` (`USER_HZ`).
+const TICKS_PER_SECOND: u64 = 100;
+
+/// Time since boot, on the clock of process start times.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Ticks(pub(super) u64);
+
+impl Ticks {
+    pub(super) fn now() -> Self {
+        let now = clock_gettime(ClockId::Boottime);
+        let nanos = now.tv_sec.unsigned_abs() * 1_000_000_000 + now.tv_nsec.unsigned_abs();
+        Self(nanos / (1_000_000_000 / TICKS_PER_SECOND))
+    }
+
+    pub(super) fn plus_seconds(self, seconds: u64) -> Self {
+        Self(self.0 + seconds * TICKS_PER_SECOND)
+    }
+}
+
+/// A live process. The start time tells it from a later one with the same pid.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Process {
+    pub(super) pid: u32,
+    pub(super) name: String,
+    parent: u32,
+    started: Ticks,
+}
+
+/// The state of the resource that a cgroup belongs to, while some start was in progress.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Owner {
+    /// It was starting too, which explains any new process.
+    Starting,
+    /// It was already running.
+    Running,
+}
+
+/// Reads `/proc`.
+#[derive(Debug)]
+pub(super) struct ProcessTable {
+    root: PathBuf,
+    /// Start times by pid and inode, so that a mass start reads each process once.
+    started: BTreeMap<(u32, u64), Ticks>,
+}
+
+impl Default for ProcessTable {
+    fn default() -> Self {
+        Self::at(Path::new("/proc"))
+    }
+}
+
+impl ProcessTable {
+    pub(super) fn at(root: &Path) -> Self {
+        Self {
+            root: root.to_owned(),
+            started: BTreeMap::new(),
+        }
+    }
+
+    fn read(&self, pid: u32, file: &str) -> Option<String> {
+        let bytes = fs::read(self.root.join(pid.to_string()).join(file)).ok()?;
+        Some(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    fn process(&self, pid: u32) -> Option<Process> {
+        let stat = self.read(pid, "stat")?;
+        // The name is in parentheses and may contain anything.
+        let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
+        let mut fields = rest.split_whitespace();
+        fields.next().filter(|state| *state != "Z")?;
+        Some(Process {
+            pid,
+            name: name.to_owned(),
+            parent: fields.next()?.parse().ok()?,
+            started: Ticks(fields.nth(17)?.parse().ok()?),
+        })
+    }
+
+    pub(super) fn is_alive(&self, process: &Process) -> bool {
+        self.process(process.pid)
+            .is_some_and(|now| now.started == process.started)
+    }
+
+    /// The processes created at or after `since` that no resource accounts for. `owner` is given
+    /// the components of a process's cgroup path. Returns none if `/proc` cannot be listed.
+    pub(super) fn outsiders(
+        &mut self,
+        since: Ticks,
+        owner: impl Fn(&str) -> Option<Owner>,
+    ) -> Option<Vec<Process>> {
+        let known = std::mem::take(&mut self.started);
+        let mut outsiders = Vec::new();
+        for entry in fs::read_dir(&self.root).ok()?.flatten() {
+            let Some(pid) = entry.file_name().to_str().and_then(|it| it.parse().ok()) else {
+                continue;
+            };
+            let key = (pid, entry.ino());
+            let cached = known.get(&key).copied();
+            let Some(started) = cached.or_else(|| Some(self.process(pid)?.started)) else {
+                continue;
+            };
+            self.started.insert(key, started);
+            if started < since {
+                continue;
+            }
+            let cgroups = self.read(pid, "cgroup").unwrap_or_default();
+            let path = cgroups.lines().find_map(|line| line.strip_prefix("0::"));
+            let owner = path.and_then(|path| path.rsplit('/').find_map(&owner));
+            outsiders.extend(self.process(pid).filter(|it| match owner {
+                Some(Owner::Starting) => false,
+                // A server forks copies of itself; a supervisor runs other programs.
+                Some(Owner::Running) => self.process(it.parent).is_none_or(|p| p.name != it.name),
+                // Kernel workers come and go. Other kernel threads, such as nfsd, are services.
+                None => !it.name.starts_with("kworker"),
+            }));
+        }
+        Some(outsiders)
+    }
+
+    /// A process in the cgroup that only stands in for a service which runs elsewhere.
+    pub(super) fn delegating_client(&self, cgroup: &Path) -> Option<Process> {
+        let pids = fs::read_to_string(cgroup.join("cgroup.procs")).unwrap_or_default();
+        let pids: BTreeSet<u32> = pids.lines().filter_map(|it| it.parse().ok()).collect();
+        let mut processes = pids.into_iter().filter_map(|pid| self.process(pid));
+        processes.find(|it| DELEGATING_CLIENTS.contains(&it.name.as_str()))
+    }
+}
+
+/// Whether the cgroup or one below it has a process.
+pub(super) fn is_populated(cgroup: &Path) -> bool {
+    let events = fs::read_to_string(cgroup.join("cgroup.events"));
+    events.is_ok_and(|text| text.lines().any(|line| line == "populated 1"))
+}
+
+/// Records whether the start that filled this cgroup left no process outside it. If that fails,
+/// the next daemon finds no record and treats the resource as not contained.
+pub(super) fn set_verified(cgroup: &Path, is_verified: bool) {
+    let _ = match is_verified {
+        true => rustix::fs::setxattr(cgroup, VERIFIED, b"1", XattrFlags::empty()),
+        false => rustix::fs::removexattr(cgroup, VERIFIED),
+    };
+}
+
+/// Reads the record of [`set_verified`].
+pub(super) fn is_verified(cgroup: &Path) -> bool {
+    rustix::fs::getxattr(cgroup, VERIFIED, &mut [0_u8; 1][..]).is_ok()
+}

@@ -1,0 +1,159 @@
+//! Containment verdicts, on a directory that stands in for `/proc` and the cgroup tree.
+
+use std::fs;
+
+use super::*;
+
+const START: Ticks = Ticks(1_000);
+
+struct Host {
+    dir: tempfile::TempDir,
+    local: Local,
+}
+
+impl Host {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let mut host = Self {
+            dir,
+            local: Local::default(),
+        };
+        host.restart_daemon();
+        host.spawn(1, "systemd", 0, "init.scope");
+        host
+    }
+
+    fn restart_daemon(&mut self) {
+        self.local = Local::default();
+        self.local.state().processes = ProcessTable::at(&self.dir.path().join("proc"));
+    }
+
+    fn cgroup(&self, name: &str) -> PathBuf {
+        let cgroup = self.dir.path().join(name);
+        fs::create_dir_all(&cgroup).unwrap();
+        cgroup
+    }
+
+    /// The parent of every process has pid 10.
+    fn spawn(&self, pid: u32, name: &str, started: u64, cgroup: &str) {
+        let dir = self.dir.path().join(format!("proc/{pid}"));
+        fs::create_dir_all(&dir).unwrap();
+        let stat = format!("{pid} ({name}) S 10 {}{started} 0", "0 ".repeat(17));
+        fs::write(dir.join("stat"), stat).unwrap();
+        fs::write(dir.join("cgroup"), format!("0::/system.slice/{cgroup}\n")).unwrap();
+        let cgroup = self.cgroup(cgroup);
+        let pids = fs::read_to_string(cgroup.join("cgroup.procs")).unwrap_or_default();
+        fs::write(cgroup.join("cgroup.procs"), format!("{pids}{pid}\n")).unwrap();
+        fs::write(cgroup.join("cgroup.events"), "populated 1\n").unwrap();
+    }
+
+    fn exit(&self, pid: u32) {
+        fs::remove_dir_all(self.dir.path().join(format!("proc/{pid}"))).unwrap();
+    }
+
+    fn run(&self, rsc: &str, task: Verb, agent: impl FnOnce()) {
+        self.local.set_may_run(&rsc.into(), true);
+        let cgroup = Some(self.cgroup(rsc));
+        let call = self.local.before_in(&rsc.into(), &task, cgroup, START);
+        agent();
+        self.local
+            .observe_at(&call, &Outcome::done(0), Ticks(1_010));
+    }
+
+    fn is_contained(&self, rsc: &str) -> bool {
+        self.local.take_change();
+        self.local.state().contained.contains(&RscId::from(rsc))
+    }
+}
+
+#[test]
+fn service_in_its_cgroup_is_contained() {
+    let host = Host::new();
+    host.run("db", Verb::Start, || {
+        host.spawn(20, "postgres", 1_001, "db")
+    });
+    host.run("web", Verb::Start, || {
+        host.spawn(21, "nginx", 1_001, "web");
+        host.spawn(22, "kworker/0:1", 1_001, "root");
+    });
+    assert!(host.is_contained("db") && host.is_contained("web"));
+    host.run("mount", Verb::Start, || {});
+    assert!(!host.is_contained("mount"), "its cgroup is empty");
+}
+
+#[test]
+fn helper_in_the_cgroup_does_not_contain_a_service_outside() {
+    let host = Host::new();
+    host.run("app", Verb::Start, || {
+        host.spawn(20, "tail", 1_000, "app");
+        host.spawn(21, "a) b", 1_002, "supervisor.service");
+    });
+    assert!(!host.is_contained("app"));
+    // Its supervisor replaces it later.
+    let later = Ticks::now().plus_seconds(DOUBT_SECONDS);
+    host.local.state().review_doubts(later);
+    host.exit(21);
+    host.run("app", Verb::Monitor, || {});
+    assert!(!host.is_contained("app"));
+}
+
+#[test]
+fn unrelated_short_lived_process_raises_doubt_only_until_it_exits() {
+    let host = Host::new();
+    host.run("db", Verb::Start, || {
+        host.spawn(20, "postgres", 1_001, "db");
+        host.spawn(21, "logrotate", 1_002, "cron.service");
+    });
+    assert!(!host.is_contained("db"));
+    host.exit(21);
+    assert!(host.is_contained("db"));
+}
+
+#[test]
+fn running_resource_may_fork_workers_but_not_run_another_service() {
+    for (child, is_contained) in [("supervisord", true), ("java", false)] {
+        let host = Host::new();
+        host.spawn(10, "supervisord", 500, "other");
+        host.run("other", Verb::Monitor, || {});
+        host.run("app", Verb::Start, || {
+            host.spawn(20, "tail", 1_001, "app");
+            host.spawn(21, child, 1_002, "other");
+        });
+        assert_eq!(host.is_contained("app"), is_contained, "{child}");
+    }
+}
+
+#[test]
+fn client_of_a_container_engine_is_not_the_service() {
+    let host = Host::new();
+    host.run("app", Verb::Start, || host.spawn(20, "sh", 1_001, "app"));
+    host.spawn(21, "docker", 1_500, "app");
+    host.run("app", Verb::Monitor, || {});
+    assert!(!host.is_contained("app"));
+}
+
+#[test]
+fn restarted_daemon_trusts_only_a_recorded_verdict() {
+    let mut host = Host::new();
+    host.run("db", Verb::Start, || {
+        host.spawn(20, "postgres", 1_001, "db")
+    });
+    // Without extended attributes in the temporary directory nothing can be recorded.
+    let is_recorded = containment::is_verified(&host.cgroup("db"));
+    host.spawn(21, "nginx", 500, "adopted");
+    host.restart_daemon();
+    host.run("db", Verb::Monitor, || {});
+    host.run("adopted", Verb::Monitor, || {});
+    assert_eq!(host.is_contained("db"), is_recorded);
+    assert!(!host.is_contained("adopted"));
+}
+
+#[test]
+fn real_process_table_lists_this_process() {
+    let mut table = ProcessTable::default();
+    let me = |all: Vec<Process>| all.into_iter().find(|it| it.pid == std::process::id());
+    let found = me(table.outsiders(Ticks(0), |_| None).unwrap()).unwrap();
+    assert!(table.is_alive(&found));
+    let later = Ticks::now().plus_seconds(1);
+    assert_eq!(me(table.outsiders(later, |_| None).unwrap()), None);
+}
