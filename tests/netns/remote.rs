@@ -19,6 +19,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
         "remote::short_interruption_fences_nobody",
         short_interruption_fences_nobody,
     ),
+    ("remote::dead_node_is_fenced_once", dead_node_is_fenced_once),
     (
         "remote::guest_in_a_virtual_machine",
         guest_in_a_virtual_machine,
@@ -279,6 +280,31 @@ fn without_fencing_nothing_runs_twice() {
             .cluster
             .wait("the Dummy elsewhere", 30_000, elsewhere)
             .unwrap();
+    });
+}
+
+/// Reconnecting fails on every member in turn, which is no reason to fence again.
+fn dead_node_is_fenced_once() {
+    on_stage(|stage| {
+        stage.load(true, &CONNECTION.replace("timeout=15s", "timeout=4s"));
+        stage.await_place("d", REMOTE);
+        stage.lab.cut(REMOTE).unwrap();
+        let failed_everywhere = || {
+            let status = stage.status();
+            MEMBERS
+                .iter()
+                .all(|host| status.contains(&format!("{REMOTE} start on {host}")))
+        };
+        let failed = stage
+            .cluster
+            .wait("all reconnects", 90_000, failed_everywhere);
+        assert!(failed.is_ok(), "{}", stage.status());
+        stage.cluster.anywhere(&["cluster", "wait", "60"]).unwrap();
+        let history = stage.tool(
+            "host1",
+            &["stonith_admin", "--history", REMOTE, "--output-as=xml"],
+        );
+        assert_eq!(history.matches("<fence_event ").count(), 1, "{history}");
     });
 }
 

@@ -47,7 +47,9 @@ impl Make<'_> {
             }
             let now = &self.plan.now.nodes[node];
             if !now.online {
+                // A fenced node runs nothing until a connection succeeds, which clears the mark.
                 if self.is_remote(node)
+                    && !facts.nodes[node].fenced
                     && let Some(connection) = facts.nodes[node].connection
                     && self.connection_state(connection) == super::remote::Connection::Failed
                 {
