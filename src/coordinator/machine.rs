@@ -22,6 +22,7 @@ use crate::terms::{
 mod failure;
 mod gate;
 mod hold;
+mod invariants;
 mod membership;
 mod perform;
 mod release;
@@ -198,6 +199,7 @@ impl Machine {
     pub fn step(&mut self, now: Mono, now_s: i64, event: Event, effects: &mut Vec<Effect>) {
         self.started.get_or_insert(now);
         self.now_s = now_s;
+        let earlier_effects = effects.len();
         match event {
             Event::Authority(authority, cib) => self.on_authority(authority, cib, effects),
             Event::Members(members) => {
@@ -240,6 +242,7 @@ impl Machine {
             Event::Tick => {}
         }
         self.drive(now, effects);
+        self.assert_invariants(&effects[earlier_effects..]);
     }
 
     /// When [`Event::Tick`] is due at the latest.

@@ -73,7 +73,7 @@ impl Machine {
             own: &mut own,
             next_ask: &mut next_ask,
         };
-        let known = self.history.changes();
+        let (known, term) = (self.history.changes(), self.newest);
         self.take(now, event, &mut out);
         loop {
             self.jobs.settle(now, &mut out);
@@ -93,6 +93,26 @@ impl Machine {
             out.effect(Effect::Changed);
         }
         self.next_ask = next_ask;
+        self.assert_invariants(term);
+    }
+
+    fn assert_invariants(&self, earlier_term: Term) {
+        assert!(self.newest >= earlier_term, "terms never decrease");
+        for (index, op) in self.operations.iter().enumerate() {
+            let request = &op.request;
+            assert!(op.end.is_none(), "a finished operation has been reported");
+            assert!(
+                request.term.is_none_or(|term| term >= self.newest),
+                "no operation of a deposed coordinator stays open"
+            );
+            let is_same = |other: &Operation| {
+                other.request.target == request.target && other.request.action == request.action
+            };
+            assert!(
+                !self.operations[..index].iter().any(is_same),
+                "equal requests share one operation"
+            );
+        }
     }
 
     /// When time alone changes something.

@@ -165,6 +165,7 @@ impl Machine {
         if self.last_step.is_none() {
             self.promised.begin(now);
         }
+        let before = (self.term, self.held.then_some(self.incarnation));
         self.notice_pause(now);
         if self.promises {
             self.listen(now);
@@ -236,6 +237,24 @@ impl Machine {
             Event::Tick => {}
         }
         self.settle(now, effects);
+        self.assert_invariants(now, before);
+    }
+
+    /// `before` is the term before this step, and the incarnation that held a lease then.
+    fn assert_invariants(&self, now: Mono, (term, holder): (Term, Option<u64>)) {
+        assert!(self.term >= term, "terms never decrease");
+        assert!(
+            !self.held || self.lease_until > now || seeded(Bug::LeaseNeverEnds),
+            "an expired lease is not held"
+        );
+        assert!(
+            self.held || holder != Some(self.incarnation) || seeded(Bug::SameIncarnation),
+            "an incarnation ends with its lease"
+        );
+        assert!(
+            self.reign.is_none() || !self.promises,
+            "leases are granted by the leader or by the voters, never by both"
+        );
     }
 
     /// When [`Event::Tick`] is due at the latest.

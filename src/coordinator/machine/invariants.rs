@@ -1,0 +1,31 @@
+//! Invariants that hold after every step. A violation panics before the step's effects are carried
+//! out, and the supervisor restarts the daemon.
+
+use super::*;
+
+impl Machine {
+    pub(super) fn assert_invariants(&self, effects: &[Effect]) {
+        assert!(
+            self.authority != Authority::None || matches!(self.state, State::Idle),
+            "a coordinator without authority has no transition"
+        );
+        for effect in effects {
+            match effect {
+                Effect::Order(node, order) => {
+                    let is_own = *node == self.settings.me;
+                    assert!(
+                        self.authority == Authority::Leader(order.term)
+                            || self.authority == Authority::Alone(order.term) && is_own,
+                        "commands carry the current term, and only a leader commands other nodes"
+                    );
+                }
+                Effect::Fence { term, .. } => assert_eq!(
+                    self.authority,
+                    Authority::Leader(*term),
+                    "only the leader fences, in its current term"
+                ),
+                _ => {}
+            }
+        }
+    }
+}
