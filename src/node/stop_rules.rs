@@ -228,10 +228,9 @@ fn rule(facts: &Facts, index: RscIdx, in_maintenance: bool, protection: Protecti
     } else {
         Containment::IfObserved
     };
-    let grace = rsc
-        .meta
-        .get(STOP_GRACE)
-        .and_then(|text| span::parse_ms(text).ok());
+    // An unreadable value was probably meant to give the resource more time: no early kill.
+    let grace = rsc.meta.get(STOP_GRACE);
+    let grace = grace.map(|text| span::parse_ms(text).unwrap_or(u64::MAX));
     let rounds = 2 * u64::from(rsc.flags.notify) * (1 + u64::from(rsc.flags.promotable));
     Rule {
         on_loss,

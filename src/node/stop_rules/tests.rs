@@ -85,6 +85,14 @@ fn only_a_contained_service_gets_the_short_grace() {
 }
 
 #[test]
+fn invalid_stop_grace_falls_back_to_the_stop_timeout() {
+    let resources = primitive("db", "heartbeat:pgsql", &[("stop-grace", "long")]);
+    let rules = rules(&[], &resources, "", UNFENCED);
+    let budget_ms = undertaking(&rules, &[("db", true)], "db").budget_ms;
+    assert_eq!(budget_ms, 30_000 + KILL_MS);
+}
+
+#[test]
 fn budgets_add_up_along_the_chain_of_what_runs_here() {
     let members =
         primitive("fs", "heartbeat:Filesystem", &[]) + &primitive("db", "heartbeat:pgsql", &[]);
