@@ -150,6 +150,12 @@ pub enum Bug {
     DeadlineIgnored,
     /// Takeover: a run lease does not outlast the loss timeout.
     ShortRunLease,
+    /// Takeover: a service outside its cgroup gets the short grace of a contained one.
+    AllContained,
+    /// Takeover: a node stops unmanaged resources when its lease ends.
+    UnmanagedStopped,
+    /// Takeover: a restart of the daemon drops its node's transient attributes.
+    AttributesDropped,
 }
 
 impl Bug {
@@ -206,11 +212,14 @@ impl Bug {
     ];
 
     /// Those that the simulated scenarios with a loss timeout and stop budgets must show.
-    pub const TAKEOVER: [Self; 4] = [
+    pub const TAKEOVER: [Self; 7] = [
         Self::SuspectIsLost,
         Self::OwnershipIgnored,
         Self::DeadlineIgnored,
         Self::ShortRunLease,
+        Self::AllContained,
+        Self::UnmanagedStopped,
+        Self::AttributesDropped,
     ];
 
     /// Those of two nodes without a witness, which every interleaving of two nodes must show.

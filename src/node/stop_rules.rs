@@ -9,6 +9,7 @@ use crate::graph;
 use crate::policy::constraints::{self, Constraints, OrderEnd, OrderItem};
 use crate::policy::facts::{self, Facts, QuorumPolicy, Rsc};
 use crate::policy::{Input, RscIdx, Task};
+use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeName, RscId, Verb, span};
 
 /// The meta attribute that sets the time for a clean stop of a contained resource.
@@ -60,7 +61,7 @@ enum Containment {
     Address,
     /// By killing it.
     Always,
-    /// By killing it, if it has processes in its cgroup.
+    /// By killing it, if the executor has observed that its cgroup holds the service.
     IfObserved,
     /// Only by its agent.
     Never,
@@ -186,7 +187,9 @@ impl Rule {
         match self.containment {
             Containment::Address => ADDRESS_MS.0,
             Containment::Always => timeouts.min(self.grace_ms),
-            Containment::IfObserved if is_contained => timeouts.min(self.grace_ms),
+            Containment::IfObserved if is_contained || seeded(Bug::AllContained) => {
+                timeouts.min(self.grace_ms)
+            }
             Containment::IfObserved | Containment::Never => timeouts,
         }
     }
@@ -205,7 +208,7 @@ fn rule(facts: &Facts, index: RscIdx, in_maintenance: bool, protection: Protecti
             .timeout_ms
     };
     let demotes = facts.options.no_quorum_policy == QuorumPolicy::Demote;
-    let on_loss = if in_maintenance || !rsc.flags.managed {
+    let on_loss = if (in_maintenance || !rsc.flags.managed) && !seeded(Bug::UnmanagedStopped) {
         OnLoss::Keep
     } else if rsc
         .meta

@@ -71,6 +71,7 @@ fn each_takeover_bug_is_found() {
         let name = match bug {
             Bug::SuspectIsLost => "interruptions-fencing",
             Bug::ShortRunLease => "interruptions",
+            Bug::AllContained | Bug::UnmanagedStopped | Bug::AttributesDropped => "takeover-mixed",
             _ => "takeover",
         };
         let scenario = TAKEOVER_SCENARIOS.into_iter().find(|it| it.name == name);

@@ -357,7 +357,7 @@ impl Machine {
                 _ => effects.push(Effect::Say(format!("{name} is lost"))),
             }
             let known = (pledge, proven);
-            let keeps = self.keeps_attributes(id);
+            let keeps = self.keeps_attributes(id) && !seeded(Bug::AttributesDropped);
             if let Some(mut commands) =
                 join::write(&self.cib, id, &name, wanted, known, keeps, self.now_s)
             {

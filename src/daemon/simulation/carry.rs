@@ -271,7 +271,7 @@ impl World {
                 Effect::Refused(op, why) => {
                     self.trace(format_args!("{} refused {op} {why}", n + 1))
                 }
-                Effect::KillGroup(rsc) => self.truth_stopped(n, rsc.as_str()),
+                Effect::KillGroup(rsc) => self.kill_group(n, rsc.as_str()),
                 Effect::MayRun(stop) => {
                     let mono = self.nodes[n].mono(self.now);
                     if !seeded(Bug::GuardNotTold) {

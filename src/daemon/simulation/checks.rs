@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::faults::Device;
 use super::node::TIMING;
+use super::scenario::{EXTERNAL, UNMANAGED};
+use super::takeover::SLOWEST_STOP_MS;
 use super::terms::Terms;
 use super::world::{Word, World};
 use crate::cib::Cib;
@@ -102,7 +104,7 @@ impl World {
         let mut after = 5 + self.below(if slow { 3_000 } else { 50 });
         if matches!(task.as_str(), "stop" | "demote") {
             self.check_needless(n, &format!("{task} {rsc}"));
-            let delay = self.stop_delay(&rsc);
+            let delay = self.stop_delay(n, &rsc);
             self.checks.agents_slow |= delay > 0;
             after += delay;
         }
@@ -338,11 +340,16 @@ impl World {
                 (true, true) => 40_200,
             };
             let due = self.lease_end(self.nodes[n].last_ok) + stop_ms + SLACK_MS;
+            let is_overdue = |rsc: &String| match rsc.as_str() {
+                UNMANAGED => false,
+                EXTERNAL => self.now > due + SLOWEST_STOP_MS,
+                _ => true,
+            };
             // Of two, neither lets go of anything before it is known which one is dead.
             if self.now > due
                 && !self.scenario.freeze
                 && !self.scenario.two_node
-                && let Some(rsc) = self.checks.nodes_of_node(n).first().cloned()
+                && let Some(rsc) = self.checks.nodes_of_node(n).into_iter().find(is_overdue)
             {
                 self.checks.violated(format!(
                     "S12: h{} still runs {rsc} at {}, but is without a majority since {}",

@@ -3,6 +3,7 @@
 
 use super::node::Waiter;
 use super::requests::{count, is_taken_back, moved, standby, take_back};
+use super::scenario::Takeover;
 use super::world::World;
 use crate::cib::Command;
 
@@ -25,6 +26,9 @@ impl World {
             _ if over => take_back(),
             0 => self.standby(),
             1 => self.moved(),
+            2 | 3 if self.scenario.takeover == Takeover::Mixed => {
+                self.status_write(n).unwrap_or_else(count)
+            }
             _ => count(),
         };
         self.client_write(n, command);

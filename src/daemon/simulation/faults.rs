@@ -240,6 +240,10 @@ impl World {
         for m in (0..self.nodes.len()).filter(|m| of_all || *m == n) {
             self.inflict(Fault::CutSymmetric, m, long);
         }
+        // Leases must not depend on the disk.
+        if self.below(3) == 0 {
+            self.inflict(Fault::Storage, n, HELD_UP_MS);
+        }
         self.faults.changed_at = self.now;
         *self
             .counters

@@ -36,8 +36,18 @@ pub enum Takeover {
     Off,
     /// All faults, some longer than a lease, and services that take seconds to stop.
     Faults,
+    /// The same with a service that cannot be killed, an unmanaged resource, and an operator who
+    /// writes transient attributes and deletes operation history.
+    Mixed,
     /// Only network interruptions of up to 4 s: nothing may stop, and no node may be fenced.
     Interruptions,
+}
+
+impl Takeover {
+    /// Whether stops are slow and faults may outlast a lease.
+    pub(super) fn has_faults(self) -> bool {
+        matches!(self, Self::Faults | Self::Mixed)
+    }
 }
 
 /// Three nodes without anything special.
@@ -142,7 +152,7 @@ pub const SCENARIOS: [Scenario; 13] = [
 ];
 
 /// Scenarios at cluster level 3. They run by name.
-pub const TAKEOVER_SCENARIOS: [Scenario; 6] = [
+pub const TAKEOVER_SCENARIOS: [Scenario; 7] = [
     Scenario {
         name: "takeover",
         takeover: Takeover::Faults,
@@ -170,6 +180,11 @@ pub const TAKEOVER_SCENARIOS: [Scenario; 6] = [
         ..THREE
     },
     Scenario {
+        name: "takeover-mixed",
+        takeover: Takeover::Mixed,
+        ..THREE
+    },
+    Scenario {
         name: "interruptions",
         takeover: Takeover::Interruptions,
         stateful: true,
@@ -186,6 +201,12 @@ pub const TAKEOVER_SCENARIOS: [Scenario; 6] = [
 
 /// An address that can move by itself, in scenarios with [`Takeover::Faults`].
 pub(super) const ADDRESS: &str = "address";
+
+/// With [`Takeover::Mixed`]: a service of another daemon, which only its agent can stop.
+pub(super) const EXTERNAL: &str = "external";
+
+/// With [`Takeover::Mixed`]: an unmanaged resource that runs on the first node from the beginning.
+pub(super) const UNMANAGED: &str = "unmanaged";
 
 /// A large cluster; no seed picks it.
 const HUNDRED: Scenario = Scenario {
@@ -217,16 +238,18 @@ impl Scenario {
 
     /// Whether there may be one instance of a resource.
     pub(super) fn is_single(&self, rsc: &str) -> bool {
-        SINGLE.contains(&rsc) || rsc == ADDRESS || rsc.starts_with("more")
+        SINGLE.contains(&rsc) || [ADDRESS, EXTERNAL].contains(&rsc) || rsc.starts_with("more")
     }
 
     /// All resources of which there is one instance.
     pub(super) fn singles(&self) -> impl Iterator<Item = String> + use<> {
         let more = (0..self.more).map(|n| format!("more{n}"));
-        let address = (self.takeover == Takeover::Faults).then_some(ADDRESS);
+        let address = self.takeover.has_faults().then_some(ADDRESS);
+        let external = (self.takeover == Takeover::Mixed).then_some(EXTERNAL);
         SINGLE
             .into_iter()
             .chain(address)
+            .chain(external)
             .map(str::to_owned)
             .chain(more)
     }
@@ -245,8 +268,18 @@ impl Scenario {
         let group = primitive("web", "Dummy") + &primitive("vip", "Dummy");
         let _ = write!(resources, r#"<group id="grp">{group}</group>"#);
         resources.extend((0..self.more).map(|n| primitive(&format!("more{n}"), "Dummy")));
-        if self.takeover == Takeover::Faults {
+        if self.takeover.has_faults() {
             resources += &primitive(ADDRESS, "IPaddr2");
+        }
+        if self.takeover == Takeover::Mixed {
+            resources += &primitive(EXTERNAL, "Service")
+                .replace("systole", "vendor")
+                .replace("20s", "8s");
+            resources += &primitive(UNMANAGED, "Dummy").replace(
+                "<operations>",
+                r#"<meta_attributes id="um"><nvpair id="um-m" name="is-managed" value="false"/>
+                </meta_attributes><operations>"#,
+            );
         }
         if self.stateful {
             let _ = write!(

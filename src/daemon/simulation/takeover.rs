@@ -3,16 +3,30 @@
 
 use std::sync::Arc;
 
-use super::scenario::{ADDRESS, Takeover};
+use super::scenario::{ADDRESS, EXTERNAL, Takeover, UNMANAGED};
 use super::world::{Happens, World};
+use crate::cib::status::node_state::NodeState;
+use crate::cib::{Cib, Command};
+use crate::coordinator;
 use crate::daemon::guard;
 use crate::node::Event;
 use crate::node::stop_plan::StopPlan;
 use crate::node::stop_rules::{LocalResources, StopRules};
 use crate::presence;
+use crate::xml::Element;
 
 /// The longest stop of a service: three times the default grace.
 pub(super) const SLOWEST_STOP_MS: u64 = 6_000;
+
+/// The transient attribute that the operator sets. Its value is the boot in which it was set.
+const MARKER: &str = "marker";
+
+fn marker(state: &Element) -> Option<&str> {
+    let mut pairs = state.child("transient_attributes")?.descendants();
+    pairs
+        .find(|it| it.get("name") == Some(MARKER))?
+        .get("value")
+}
 
 impl World {
     pub(super) fn has_takeover(&self) -> bool {
@@ -21,6 +35,9 @@ impl World {
 
     pub(super) fn start_takeover(&mut self, n: usize, power_lost: bool) {
         let node = &mut self.nodes[n];
+        if n == 0 && node.boot == 0 && self.scenario.takeover == Takeover::Mixed {
+            self.checks.active.insert((UNMANAGED.to_owned(), n), false);
+        }
         node.boot += u64::from(power_lost || node.boot == 0);
         node.local = None;
         let startup = presence::Startup {
@@ -47,7 +64,7 @@ impl World {
             .watch
             .stops()
             .into_iter()
-            .map(|it| (it.rsc, true))
+            .map(|it| (it.rsc.clone(), it.rsc.as_str() != EXTERNAL))
             .collect();
         if node.local.as_ref() != Some(&local) {
             node.local = Some(local.clone());
@@ -56,9 +73,15 @@ impl World {
     }
 
     /// How long a stop or demotion takes beyond the usual.
-    pub(super) fn stop_delay(&mut self, rsc: &str) -> u64 {
-        let is_slow =
-            self.scenario.takeover == Takeover::Faults && rsc != ADDRESS && self.below(2) == 0;
+    pub(super) fn stop_delay(&mut self, n: usize, rsc: &str) -> u64 {
+        self.check_unmanaged(n, rsc);
+        if rsc == EXTERNAL {
+            // It goes on stopping even if its agent is killed.
+            let stopped = Happens::GuardStopped(n, self.nodes[n].boot, rsc.to_owned());
+            self.at(self.now + SLOWEST_STOP_MS, stopped);
+            return SLOWEST_STOP_MS;
+        }
+        let is_slow = self.scenario.takeover.has_faults() && rsc != ADDRESS && self.below(2) == 0;
         if is_slow {
             self.below(SLOWEST_STOP_MS)
         } else {
@@ -71,9 +94,10 @@ impl World {
         let mut last = self.now;
         for task in self.nodes[n].watch.tasks(self.nodes[n].mono(self.now)) {
             let rsc = task.call.rsc.to_string();
-            let clean = self.now + 20 + self.stop_delay(&rsc);
+            let clean = self.now + 20 + self.stop_delay(n, &rsc);
             let killed = task
                 .kill_at
+                .filter(|_| rsc != EXTERNAL)
                 .map(|at| self.nodes[n].world(at).max(self.now) + 20);
             let at = killed.map_or(clean, |killed| killed.min(clean));
             last = last.max(at);
@@ -86,6 +110,65 @@ impl World {
         for task in self.nodes[n].watch.take_addresses() {
             self.trace(format_args!("{} guard removes {}", n + 1, task.call.rsc));
             self.truth_stopped(n, task.call.rsc.as_str());
+        }
+    }
+
+    /// A node kills the processes in a resource's cgroup.
+    pub(super) fn kill_group(&mut self, n: usize, rsc: &str) {
+        self.check_unmanaged(n, rsc);
+        if rsc != EXTERNAL {
+            self.truth_stopped(n, rsc);
+        }
+    }
+
+    /// What the operator of [`Takeover::Mixed`] writes to the status section, through node `n`.
+    pub(super) fn status_write(&mut self, n: usize) -> Option<Command> {
+        let target = self.below(self.nodes.len() as u64) as usize;
+        let (id, boot) = (self.nodes[target].id, self.nodes[target].boot.to_string());
+        if self.below(4) == 0 {
+            // The effect of pushing a CIB that was saved before the node ran anything.
+            let history = Element::new("lrm").with("id", id.to_string());
+            return Some(Command::delete("status", history));
+        }
+        coordinator::state_of(&self.nodes[n].state, id)
+            .filter(|state| state.get(coordinator::BOOT) == Some(&boot))?;
+        let pair = Element::new("nvpair")
+            .with("id", format!("status-{id}-{MARKER}"))
+            .with("name", MARKER)
+            .with("value", boot);
+        let set = Element::new("instance_attributes").with("id", format!("status-{id}"));
+        let attributes = Element::new("transient_attributes").with("id", id.to_string());
+        let state = Element::new("node_state").with("id", id.to_string());
+        let state = state.with_child(attributes.with_child(set.with_child(pair)));
+        Some(Command::modify("status", state))
+    }
+
+    /// S17: an unmanaged resource is never stopped or killed.
+    fn check_unmanaged(&mut self, n: usize, rsc: &str) {
+        if rsc == UNMANAGED {
+            let (node, now) = (n + 1, self.now);
+            self.checks
+                .violated(format!("S17: h{node} stops an unmanaged resource at {now}"));
+        }
+    }
+
+    /// S18: a node keeps its transient attributes until it reboots, leaves or is lost.
+    pub(super) fn check_attributes(&mut self, before: &Cib, after: &Cib) {
+        if self.scenario.takeover != Takeover::Mixed {
+            return;
+        }
+        for node in &self.nodes {
+            let state = |cib| coordinator::state_of(cib, node.id);
+            let had = state(before).is_some_and(|state| {
+                NodeState::read(state).is_active()
+                    && state.get("expected") != Some("down")
+                    && marker(state) == Some(&node.boot.to_string())
+            });
+            if had && state(after).and_then(marker).is_none() {
+                let (name, now) = (&node.name, self.now);
+                self.checks
+                    .violated(format!("S18: {name} loses its attributes at {now}"));
+            }
         }
     }
 

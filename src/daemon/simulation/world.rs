@@ -529,6 +529,7 @@ impl World {
             .stops()
             .iter()
             .map(|s| s.rsc.to_string())
+            .filter(|rsc| rsc != super::scenario::UNMANAGED)
             .collect();
         self.trace(format_args!("{} guard stops {stops:?}", n + 1));
         self.guard_acts(n, &stops);

@@ -80,6 +80,7 @@ impl World {
         let begun = self.work_begins();
         let applied = cib::apply(before, &write.command);
         self.work_ends(begun, |work| &mut work.apply_us);
+        self.check_attributes(before, &applied.cib);
         let error = applied.answer.err().map(|e| e.to_string());
         if let Some(after) = done_before
             && after.root() == applied.cib.root()
