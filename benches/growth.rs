@@ -1,7 +1,8 @@
-//! Twice the file takes twice the time: what people bring is read, loaded and simulated at one size and at ten times as much.
+//! Checks for linear scaling: user input is parsed, loaded and simulated at one size and at ten
+//! times that size.
 //!
-//! Expected: each pair of lines differs by a factor of ten to fifteen. More than that, and something looks for each object from the
-//! beginning of the document.
+//! Expected: each pair of lines differs by a factor of 10 to 15. A larger factor means that some
+//! code scans the whole document for each object.
 
 use std::fmt::Write as _;
 
@@ -18,10 +19,11 @@ fn main() {
 /// Lines of a crm script.
 const LINES: [usize; 2] = [2_000, 20_000];
 
-/// Resources on each of 16 nodes; a history entry of each of them for each node is what makes a CIB large.
+/// Number of resources in a 16-node cluster. The CIB is large because it has a history entry per
+/// resource and node.
 const RESOURCES: [usize; 2] = [250, 2_500];
 
-/// Sites with an address, a service and its store each, as somebody's script writes them.
+/// Generates a typical crm script: sites with an address, a service and a store each.
 fn script(lines: usize) -> String {
     let mut text = String::new();
     for site in 0..lines / 6 {
@@ -40,7 +42,7 @@ fn script(lines: usize) -> String {
     text
 }
 
-/// A cluster that has run for a while.
+/// Generates a CIB with operation history for every resource on every node.
 fn cluster(resources: usize) -> String {
     let mut text = String::from(
         "<cib validate-with=\"pacemaker-3.0\" have-quorum=\"1\" admin_epoch=\"0\" epoch=\"1\" num_updates=\"0\"><configuration>\
@@ -86,7 +88,7 @@ fn read(text: &str) -> Element {
     parse(text, &Limits::STORED).expect("well-formed")
 }
 
-/// `crm configure load`: the words, and what they change.
+/// `crm configure load`: parses the statements and applies them.
 #[divan::bench(args = LINES, sample_count = 5)]
 fn load_script(bencher: divan::Bencher<'_, '_>, lines: usize) {
     let text = script(lines);
@@ -100,7 +102,7 @@ fn load_script(bencher: divan::Bencher<'_, '_>, lines: usize) {
     });
 }
 
-/// What is done with a file that somebody brings.
+/// Parses an imported CIB and upgrades it to the latest schema.
 #[divan::bench(args = RESOURCES, sample_count = 5)]
 fn read_and_upgrade(bencher: divan::Bencher<'_, '_>, resources: usize) {
     let text = cluster(resources);

@@ -1,8 +1,10 @@
-//! Whole processes against the installed `crm_simulate`: start, read, check, decide, print, end. CPU time, since both decide
-//! on one thread and other work on the machine must not count.
+//! Compares whole process runs with the installed `crm_simulate`: start, parse, validate, schedule,
+//! print, exit. Measures CPU time, because both are single-threaded and other load on the machine
+//! must not affect the result.
 //!
-//! `cargo bench --bench peer`; `SYSTOLE_BENCH=large` adds 16 nodes x 2 000 resources, where the peer takes minutes from a
-//! cold start and is given up after two. Runs of both take turns, so that a noisy minute disturbs both.
+//! Run with `cargo bench --bench peer`. `SYSTOLE_BENCH=large` adds 16 nodes x 2 000 resources,
+//! where Pacemaker needs minutes for a cold start and is aborted after two. The two programs
+//! alternate, so that noise affects both.
 //!
 //! Expected before measuring: at least ten times faster in every line.
 
@@ -14,7 +16,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-/// The peer's own time is over after so many seconds of CPU.
+/// CPU time limit per run, in seconds.
 const LIMIT: &str = "120";
 
 fn main() {
@@ -53,13 +55,13 @@ fn main() {
 
 fn peer() -> Option<&'static str> {
     let path = "/usr/sbin/crm_simulate";
-    // A link to ourselves is no peer.
+    // Ignore a symlink to our own binary.
     let real = std::fs::canonicalize(path).ok()?;
     let ours = real.file_name().is_some_and(|name| name == "systole");
     (!ours).then_some(path)
 }
 
-/// Milliseconds of user and system time; none when the limit ended it.
+/// Returns user plus system time in milliseconds, or `None` if the CPU limit was hit.
 fn cpu(program: &[&str], file: &Path) -> Option<f64> {
     let before = used();
     #[expect(clippy::disallowed_methods, reason = "a bench needs no process group")]
@@ -77,7 +79,7 @@ fn cpu(program: &[&str], file: &Path) -> Option<f64> {
     status.code().map(|_| taken.as_secs_f64() * 1000.0)
 }
 
-/// CPU time of all children that have ended.
+/// Returns the CPU time of all exited child processes.
 fn used() -> Duration {
     let usage = nix::sys::resource::getrusage(nix::sys::resource::UsageWho::RUSAGE_CHILDREN)
         .expect("the kernel counts");

@@ -1,11 +1,12 @@
-//! How long one decision takes, from a parsed CIB to the graph.
+//! Duration of one policy engine run, from a parsed CIB to the transition graph.
 //!
-//! Clusters come from the generator beside the project (`../shared/bench/gen_cib.py`, seed 1) where that and python3
-//! are there, else from a plain one below. `SYSTOLE_BENCH=large` adds sizes that take
-//! long to generate, `SYSTOLE_BENCH=huge` the largest ones, too.
+//! Clusters come from the generator next to the project (`../shared/bench/gen_cib.py`, seed 1) if
+//! it and python3 are available, otherwise from a simple built-in generator. `SYSTOLE_BENCH=large`
+//! adds sizes that are slow to generate, and `SYSTOLE_BENCH=huge` also adds the largest ones.
 //!
-//! Expected before measuring: reading the facts looks at each history entry once, so a decision costs some
-//! microseconds per entry: 3 nodes x 100 resources have 309 entries, 16 x 500 have 8 256, 16 x 2 000 have 32 256.
+//! Expected before measuring: reading the facts visits each history entry once, so a run costs a
+//! few microseconds per entry. 3 nodes x 100 resources have 309 entries, 16 x 500 have 8 256, and
+//! 16 x 2 000 have 32 256.
 
 mod clusters;
 
@@ -14,7 +15,7 @@ use systole::xml::{Element, Limits, parse};
 
 use clusters::{cluster, sizes, text};
 
-/// That of the program.
+/// The same allocator as in the `systole` binary.
 #[global_allocator]
 static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -34,7 +35,7 @@ fn decide(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'static str)) {
     bencher.bench(|| schedule(&cib, &input));
 }
 
-/// Expected: a fifth more than without at most.
+/// Expected: at most 20 % slower than without causes.
 #[divan::bench(args = sizes(), sample_count = 10)]
 fn decide_with_causes(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'static str)) {
     let cib = cluster(size);
@@ -45,8 +46,9 @@ fn decide_with_causes(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'st
     bencher.bench(|| schedule(&cib, &input));
 }
 
-/// One decision after a small change, as in a daemon: a node attribute, and one recorded result.
-/// Expected: what the steps after the facts take, and a few nanoseconds per history entry.
+/// Incremental run after a small change, as in the daemon: one node attribute and one recorded
+/// result. Expected: the time of the steps after fact reading, plus a few nanoseconds per history
+/// entry.
 #[divan::bench(args = sizes(), sample_count = 20)]
 fn decide_after_a_change(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'static str)) {
     let before = cluster(size);
@@ -67,7 +69,8 @@ fn decide_after_a_change(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &
     });
 }
 
-/// The same cluster after an attribute of its first node was set and one of its resources was looked at again.
+/// Returns the CIB with an attribute set on the first node and one of its operation results
+/// updated.
 fn changed(cib: &Element) -> Element {
     let mut cib = cib.clone();
     let Some(state) = cib
@@ -100,7 +103,7 @@ fn changed(cib: &Element) -> Element {
     cib
 }
 
-/// Expected: most of `decide` where nothing has to be done.
+/// Expected: most of the time of `decide` when no actions are needed.
 #[divan::bench(args = sizes(), sample_count = 10)]
 fn read_facts(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'static str)) {
     let cib = cluster(size);
@@ -112,7 +115,7 @@ fn read_facts(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'static str
     bencher.bench(|| facts::read(&cib, &input));
 }
 
-/// Expected: a hundred megabytes a second.
+/// Expected: 100 MB/s.
 #[divan::bench(args = sizes(), sample_count = 10)]
 fn read_xml(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'static str)) {
     let text = text(size);

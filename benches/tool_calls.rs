@@ -1,9 +1,9 @@
-//! How long a tool takes that asks the daemon of its own node, from its start to its end: the time that agents and shells
-//! wait, hundreds of times.
+//! Run time of CLI tools that query the local daemon, from start to exit. Agents and scripts pay
+//! this cost hundreds of times.
 //!
-//! Expected before measuring: starting a process costs one to two milliseconds, the question and its answer over the
-//! socket less than one, reading a small CIB and working out its status less than one. So each call stays below five
-//! milliseconds, unless the machine is busy.
+//! Expected before measuring: 1 to 2 ms to start the process, under 1 ms for the request over the
+//! socket, and under 1 ms to read a small CIB and compute its status. Each call should therefore
+//! take less than 5 ms unless the machine is busy.
 
 #![expect(
     clippy::disallowed_methods,
@@ -20,7 +20,8 @@ use std::time::{Duration, Instant};
 
 use one_node::{Node, SYSTOLE};
 
-/// The first one asks nobody: what it takes is what starting takes. `true` does nothing at all: what the machine takes.
+/// Commands to measure. Two are baselines: `true` shows the cost of spawning any process, and
+/// `crm_error`, which does not contact the daemon, shows our startup cost.
 const CALLS: [&str; 10] = [
     "true",
     "crm_error 0",
@@ -37,7 +38,7 @@ const CALLS: [&str; 10] = [
 const TIMES: usize = 200;
 
 fn main() {
-    // `cargo test` runs benches once, to see that they can be run.
+    // `cargo test` runs each benchmark once, as a smoke test.
     let times = if std::env::args().any(|word| word == "--bench") {
         TIMES
     } else {

@@ -1,10 +1,11 @@
-//! Writes to the CIB of three real daemons on this machine, each durable on a majority of their disks.
+//! CIB writes against three real daemons on this machine. Each write is durable on a majority.
 //!
-//! `cargo bench --bench writes`. The daemons keep their data below the target folder, or below `SYSTOLE_BENCH_DIR`: a disk,
-//! for in memory `fdatasync` costs nothing. All three share it here, so one write costs it two syncs or three.
+//! Run with `cargo bench --bench writes`. The daemons store their data under the target directory,
+//! or under `SYSTOLE_BENCH_DIR`. Use a real disk, because `fdatasync` is free on a memory file
+//! system. All three daemons share that disk, so one write costs two or three syncs.
 //!
-//! Expected before measuring: one client waits for about one `fdatasync` and a millisecond; 32 clients share syncs
-//! and get 2 000 writes a second or more; who restarts is not waited for.
+//! Expected before measuring: a single client waits about one `fdatasync` plus 1 ms; 32 clients
+//! share syncs and reach at least 2 000 writes/s; a restarting node does not delay writes.
 
 #![expect(clippy::print_stdout, reason = "a bench prints what it measures")]
 
@@ -96,7 +97,7 @@ fn folder() -> tempfile::TempDir {
         .expect("a writable folder")
 }
 
-/// What the disk alone costs, in milliseconds.
+/// Measures the raw `fdatasync` latency, in milliseconds.
 fn sync_cost(folder: &Path) -> Vec<f64> {
     let mut file = std::fs::File::create(folder.join("sync")).expect("a writable folder");
     let block = [7_u8; 4096];
@@ -110,7 +111,8 @@ fn sync_cost(folder: &Path) -> Vec<f64> {
     (0..500).map(one).collect()
 }
 
-/// Writes from as many clients as there are sockets, each as soon as its last one is acknowledged; milliseconds.
+/// Runs one client per socket, each writing as soon as its previous write is acknowledged. Returns
+/// the latencies in milliseconds.
 async fn load(sockets: Vec<PathBuf>, span: Duration) -> Vec<f64> {
     let stop = Arc::new(AtomicBool::new(false));
     let tasks: Vec<_> = sockets
@@ -145,12 +147,12 @@ async fn load(sockets: Vec<PathBuf>, span: Duration) -> Vec<f64> {
     for task in tasks {
         all.extend(task.await.expect("no panic"));
     }
-    // The span, for the rate.
+    // Append the negated duration, from which `show` computes the rate.
     all.push(-span.as_secs_f64() * 1000.0);
     all
 }
 
-/// One pair of its own for each client.
+/// Returns a write to an nvpair that only this client uses.
 fn one(client: usize, value: u64) -> Command {
     let pair = Element::new("nvpair")
         .with("id", format!("bench-{client}"))
@@ -162,7 +164,7 @@ fn one(client: usize, value: u64) -> Command {
     Command::modify("crm_config", set).or_create()
 }
 
-/// Ten megabytes of resources that nobody starts.
+/// Returns 10 MB of stopped resources.
 fn big() -> Element {
     let mut all = Element::new("resources");
     for n in 0..1500 {
@@ -207,7 +209,7 @@ async fn write(client: &mut Client, seq: u64, command: Command) {
     }
 }
 
-/// Three daemons; their processes end with it.
+/// Three daemons, killed on drop.
 struct Cluster {
     folder: PathBuf,
     daemons: BTreeMap<usize, Child>,
@@ -235,7 +237,7 @@ impl Cluster {
             cluster.spawn(n);
             cluster.until(n, &["crm", "cluster", "wait", "5"]);
         }
-        // Nothing is to happen but the writes.
+        // Suppress all cluster activity other than the writes.
         cluster.run(
             0,
             &[
@@ -303,7 +305,7 @@ impl Cluster {
 
     fn kill(&mut self, n: usize) {
         if let Some(mut daemon) = self.daemons.remove(&n) {
-            // It may have ended by itself.
+            // The daemon may already have exited.
             let _ = daemon.kill();
             let _ = daemon.wait();
         }
@@ -319,7 +321,7 @@ impl Cluster {
         }
     }
 
-    /// Proportional set sizes.
+    /// Returns the proportional set size (PSS) of each daemon.
     fn memory(&self) -> String {
         let mut all = Vec::new();
         for (n, daemon) in &self.daemons {
@@ -340,12 +342,13 @@ impl Drop for Cluster {
         for n in 0..3 {
             self.kill(n);
         }
-        // The guards see that their daemons ended, stop what ran (nothing does), and end.
+        // Let the guards notice that their daemons exited, stop any resources (there are none) and
+        // exit.
         std::thread::sleep(Duration::from_secs(2));
     }
 }
 
-/// Milliseconds since then.
+/// Returns the milliseconds elapsed since `began_us`.
 fn since(began_us: u64) -> f64 {
     boot_us().saturating_sub(began_us) as f64 / 1000.0
 }
@@ -364,7 +367,8 @@ fn at(sorted: &[f64], percent: usize) -> f64 {
         .unwrap_or(f64::NAN)
 }
 
-/// Median, p99, greatest; and the rate, where the span is known (it stands in the list as a negative number).
+/// Formats median, p99 and maximum, plus the rate if the list contains the duration (as a negative
+/// number).
 fn show(all: Vec<f64>) -> String {
     let span = all.iter().find(|ms| **ms < 0.0).map(|ms| -ms / 1000.0);
     let all = sorted(all);

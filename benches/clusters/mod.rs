@@ -1,5 +1,6 @@
-//! The clusters that the benches decide about: from the generator beside the project (`../shared/bench/gen_cib.py`, seed 1) where
-//! that and python3 are there, else a plain one.
+//! Benchmark clusters. They come from the generator next to the project
+//! (`../shared/bench/gen_cib.py`, seed 1) if it and python3 are available, otherwise from a simple
+//! built-in generator.
 
 #![allow(dead_code, reason = "each bench uses its own part")]
 
@@ -24,10 +25,10 @@ const LARGE: [(usize, usize, &str); 3] = [
     (16, 2000, "nodefail"),
 ];
 
-/// A CIB of 98 MB, and one of 610 MB.
+/// CIBs of 98 MB and 610 MB.
 const HUGE: [(usize, usize, &str); 2] = [(32, 5000, "steady"), (100, 10000, "nodefail")];
 
-/// Those that are measured.
+/// Returns the cluster sizes to measure, as selected by `SYSTOLE_BENCH`.
 pub(crate) fn sizes() -> Vec<(usize, usize, &'static str)> {
     let asked = std::env::var("SYSTOLE_BENCH").unwrap_or_default();
     let mut sizes = SMALL.to_vec();
@@ -40,17 +41,17 @@ pub(crate) fn sizes() -> Vec<(usize, usize, &'static str)> {
     sizes
 }
 
-/// The CIB of a cluster, read.
+/// Returns the parsed CIB of a cluster.
 pub(crate) fn cluster(size: (usize, usize, &str)) -> Element {
     parse(text(size), &Limits::STORED).expect("generated XML is well-formed")
 }
 
-/// Its text.
+/// Returns the CIB of a cluster as XML text.
 pub(crate) fn text(size: (usize, usize, &str)) -> String {
     std::fs::read_to_string(file(size)).expect("written a moment ago")
 }
 
-/// The file that holds it, made when it is first asked for.
+/// Returns the path of a cluster's CIB file, generating it on first use.
 pub(crate) fn file((nodes, resources, scenario): (usize, usize, &str)) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("bench");
     let file = folder.join(format!("{nodes}-{resources}-{scenario}.xml"));

@@ -1,4 +1,4 @@
-//! Tokens, certificates and users that are not to be let in.
+//! Tokens, certificates and users that must be rejected.
 
 use super::*;
 
@@ -40,7 +40,7 @@ pub(crate) fn tokens(lab: &Lab) {
         .refused(102, &["certificate belongs to another cluster"]);
     std::thread::sleep(Duration::from_millis(2100));
     join(&short).refused(110, &["expired", "make a new one with `systole token`"]);
-    // What a token says of its own age is not what counts.
+    // The expiry time inside the token is not trusted.
     let longer = forged(&short, |token| {
         token["e"] = (token["e"].as_i64().unwrap() + 3600).into()
     });
@@ -54,7 +54,7 @@ pub(crate) fn tokens(lab: &Lab) {
     assert_eq!(before, lab.node.version(), "something was changed");
 }
 
-/// The token with something else inside.
+/// Returns the token with a modified payload.
 fn forged(token: &str, change: impl FnOnce(&mut serde_json::Value)) -> String {
     use base64::Engine as _;
     use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -66,7 +66,7 @@ fn forged(token: &str, change: impl FnOnce(&mut serde_json::Value)) -> String {
     format!("{prefix}.{}", URL_SAFE_NO_PAD.encode(json))
 }
 
-/// A node of another cluster takes this one for a member of its own.
+/// A node of another cluster connects to this node as if it were one of its members.
 pub(crate) fn foreign_cluster(lab: &Lab) {
     let other = Node::start(&lab.top, "other");
     let before = lab.node.version();

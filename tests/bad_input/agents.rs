@@ -1,4 +1,4 @@
-//! Agents that hang, shout, or end as no agent may.
+//! Agents that hang, flood their output or return an invalid exit code.
 
 use super::*;
 
@@ -31,7 +31,7 @@ pub(crate) fn misbehaving_agents(lab: &Lab) {
     assert_eq!(lost.get("rc-code"), Some("255"), "{lost:?}");
     assert_eq!(lost.get("exit-reason"), Some("all is lost"));
 
-    // Much output is no failure; it is not kept.
+    // Excessive output is discarded and is not a failure.
     wait_for("the talkative one runs", || {
         let result = lab.node.result("flood_last_0")?;
         (result.get("operation") == Some("start") && result.get("rc-code") == Some("0"))
@@ -53,7 +53,7 @@ pub(crate) fn misbehaving_agents(lab: &Lab) {
     println!("the daemon's peak after 200 MB of output: {peak_mib} MiB");
     assert!(peak_mib < 200, "{peak_mib} MiB");
 
-    // The cluster goes on.
+    // The cluster keeps working.
     lab.node
         .tool(&[
             "crm",

@@ -1,4 +1,4 @@
-//! XML, ids, references, scores, patches and sizes that are wrong.
+//! Invalid XML, IDs, references, scores, patches and sizes.
 
 use super::*;
 
@@ -287,7 +287,7 @@ pub(crate) fn oversized_document(lab: &Lab) {
     assert!(began.elapsed() < PATIENCE, "{:?}", began.elapsed());
 }
 
-/// A large change that is allowed is no reason to stand still.
+/// A large but valid change must not stall the daemon.
 pub(crate) fn large_document(lab: &Lab) {
     let roles = |n: usize| {
         format!(

@@ -1,12 +1,12 @@
-//! One node with an agent of bad habits, and what a refusal looks like.
+//! Test fixture: one node with a misbehaving agent, and assertions for rejected commands.
 
 use super::*;
 
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_systole");
-/// Nobody, on every Linux.
+/// UID of the user `nobody` on Linux.
 pub(crate) const NOBODY: u32 = 65534;
 
-/// An agent that does as its parameter `mode` says when it is started.
+/// An agent whose start action misbehaves as selected by its `mode` parameter.
 pub(crate) const AGENT: &str = r#"#!/bin/sh
 state="$HA_RSCTMP/$OCF_RESOURCE_INSTANCE.state"
 case "$1" in
@@ -35,12 +35,12 @@ monitor) [ -e "$state" ] || exit 7 ;;
 esac
 "#;
 
-/// What a command did.
+/// Result of a command.
 #[derive(Debug)]
 pub(crate) struct Ran {
     pub(crate) exit: i32,
     pub(crate) out: String,
-    /// Standard error, its lines joined: messages are wrapped where they are long.
+    /// Standard error with its lines joined, because long messages are wrapped.
     pub(crate) said: String,
 }
 
@@ -51,7 +51,8 @@ impl Ran {
         self
     }
 
-    /// Refused with this exit code, and with a message in which all of these occur.
+    /// Asserts that the command failed with this exit code and that its message contains all of
+    /// `words`.
     #[track_caller]
     pub(crate) fn refused(self, exit: i32, words: &[&str]) {
         assert_eq!(self.exit, exit, "{self:?}");
@@ -88,7 +89,7 @@ pub(crate) fn systole(words: &[&str]) -> Command {
     command
 }
 
-/// For what never happens: a machine that is busy gets all the time that it needs.
+/// Timeout for waits. It is generous, so that a busy machine does not cause failures.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 
 #[expect(clippy::disallowed_methods, reason = "a test waits in real time")]
@@ -108,7 +109,7 @@ pub(crate) fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T 
     }
 }
 
-/// A daemon that goes with this value, and its guard with it.
+/// A running daemon. It and its guard are killed on drop.
 pub(crate) struct Node {
     pub(crate) dir: PathBuf,
     pub(crate) address: String,
@@ -179,7 +180,7 @@ impl Node {
         self.tool(&["crm", "cluster", "wait", "120"]).fine();
     }
 
-    /// The result of an operation as it stands in the status.
+    /// Returns an operation's result from the status section.
     pub(crate) fn result(&self, operation: &str) -> Option<Element> {
         let cib = self.cib();
         let mut all = cib.child("status")?.descendants();
@@ -187,7 +188,7 @@ impl Node {
             .cloned()
     }
 
-    /// None of these may change anything.
+    /// Asserts that each command is rejected and that the CIB is unchanged.
     #[track_caller]
     pub(crate) fn refuse(&self, cases: &[(&[&str], i32, &[&str])]) {
         self.settle();
@@ -201,7 +202,7 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may have ended by itself, which a trial has noticed then.
+        // The daemon may already have exited, in which case a test has failed.
         let _ = self.daemon.kill();
         let _ = self.daemon.wait();
         for (pid, _) in
@@ -223,7 +224,7 @@ pub(crate) fn kill(pid: i32) {
     }
 }
 
-/// Processes whose command line and environment are so.
+/// Returns the processes whose command line and environment match `wanted`.
 pub(crate) fn processes(wanted: impl Fn(&str, &str) -> bool) -> Vec<(i32, String)> {
     let read = |pid: &str, file: &str| {
         let bytes = fs::read(format!("/proc/{pid}/{file}")).unwrap_or_default();
@@ -249,7 +250,7 @@ pub(crate) fn shown(path: &Path) -> String {
     path.display().to_string()
 }
 
-/// An address with two free ports, one behind the other.
+/// Returns an address with two consecutive free ports.
 pub(crate) fn free_address() -> String {
     wait_for("two free ports", || {
         let first = TcpListener::bind("127.0.0.1:0").ok()?;
@@ -259,14 +260,15 @@ pub(crate) fn free_address() -> String {
     })
 }
 
-/// Says that something can't be checked on this machine. A failure where all must be there.
+/// Reports a check as skipped on this machine. Fails in CI, where all prerequisites must be
+/// present.
 pub(crate) fn skip(why: &str) {
     let in_ci = std::env::var("CI").is_ok_and(|ci| ci == "true");
     assert!(!in_ci, "CI=true, and this can't be checked: {why}");
     println!("SKIPPED: {why}");
 }
 
-/// All trials' surroundings.
+/// Environment shared by all tests.
 pub(crate) struct Lab {
     pub(crate) node: Node,
     pub(crate) top: PathBuf,
@@ -306,7 +308,7 @@ impl Lab {
         Self { node, top }
     }
 
-    /// A file for a tool.
+    /// Writes an input file for a tool and returns its path.
     pub(crate) fn file(&self, name: &str, text: &str) -> String {
         let path = self.top.join(name);
         fs::write(&path, text).expect("writable");

@@ -1,8 +1,9 @@
-//! End to end: what is wrong is refused by a real daemon, with an error that names object and cure, with the exit code
-//! that says what kind of error it is, and with nothing changed. Agents that misbehave harm nobody but themselves.
+//! End-to-end tests of invalid input. A real daemon must reject it with an error that names the
+//! object and the remedy, return the exit code for that kind of error, and change nothing. A
+//! misbehaving agent must affect only its own resource.
 //!
-//! One daemon serves all trials, one after the other. What this machine cannot do is skipped aloud; with `CI=true` it
-//! fails instead.
+//! All tests run sequentially against one daemon. Checks that this machine cannot run are reported
+//! as skipped, or fail with `CI=true`.
 
 #![allow(
     clippy::print_stdout,
@@ -58,7 +59,7 @@ const TRIALS: [(&str, fn(&Lab)); 17] = [
 
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
-    // They look at the version of one CIB.
+    // Run sequentially, because the tests compare the version of one shared CIB.
     arguments.test_threads = Some(1);
     let dir = tempfile::tempdir().expect("temporary directory");
     let lab = (!arguments.list).then(|| Arc::new(Lab::build(dir.path())));

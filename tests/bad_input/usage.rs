@@ -1,8 +1,8 @@
-//! Words that no command knows, and the help that says which ones it does.
+//! Unknown arguments, and the help text that lists the valid ones.
 
 use super::*;
 
-/// Every command tells what it is for, with an example.
+/// Every command has help text with an example.
 pub(crate) fn help(_: &Lab) {
     let told = |words: &[&str]| {
         let mut all = words.to_vec();

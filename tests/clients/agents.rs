@@ -1,6 +1,7 @@
-//! Debian's agents for replicated databases, unchanged. They live by the cluster's tools: promotion scores with
-//! crm_attribute, who is promoted from crm_mon, what happens to others from notifications. Three daemons, real servers, a
-//! power cut of the host of the promoted one, and a client who counts.
+//! Debian's unmodified agents for replicated databases. They depend on the cluster tools:
+//! crm_attribute for promotion scores, crm_mon to find the promoted instance, and notifications for
+//! events on other nodes. Each test runs three daemons and real servers, cuts power to the promoted
+//! host, and checks the client's writes.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -29,7 +30,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
 
 const VIP: &str = "10.77.0.100";
 
-/// Fencing, and what is promoted found under an address.
+/// Common configuration: fencing, and a virtual IP that follows the promoted instance.
 const COMMON: &str = "\
 property stonith-enabled=true no-quorum-policy=stop
 rsc_defaults resource-stickiness=100
@@ -66,14 +67,14 @@ fn on_stage(play: impl FnOnce(&Stage<'_>)) {
     cluster.check_daemons().unwrap();
 }
 
-/// A line of shell that must succeed.
+/// Runs a shell command that must succeed.
 fn sh(stage: &Stage<'_>, host: &str, line: &str) -> String {
     let ran = stage.sh(host, line);
     assert_eq!(ran.code, 0, "{line} on {host}: {}", ran.text());
     ran.out
 }
 
-/// Who is promoted, if it is one.
+/// Returns the promoted host, if there is exactly one.
 fn promoted(stage: &Stage<'_>) -> Option<String> {
     let found = stage.instances("db").into_iter();
     let mut hosts = found.filter(|(_, role)| role == "Promoted" || role == "Master");
@@ -81,7 +82,7 @@ fn promoted(stage: &Stage<'_>) -> Option<String> {
     first.filter(|_| hosts.next().is_none())
 }
 
-/// What the hosts say of themselves, for a test that fails.
+/// Returns the cluster status and logs, for failure messages.
 fn state(stage: &Stage<'_>) -> String {
     let host = stage.host();
     let Ran { out, err, .. } = stage.sh(&host, "crm_mon -1 -A -f -r; crm_mon --output-as=xml");
@@ -93,7 +94,7 @@ fn until(stage: &Stage<'_>, what: &str, limit_s: u64, is_so: impl Fn() -> bool) 
     assert!(so, "{what} is not so within {limit_s} s:\n{}", state(stage));
 }
 
-/// Someone else than before is promoted, and is alone.
+/// Waits until exactly one host other than `old` is promoted, and returns it.
 fn taken_over(stage: &Stage<'_>, old: &str) -> String {
     until(stage, "another one is promoted", 90, || {
         promoted(stage).is_some_and(|host| host != old)
@@ -161,7 +162,7 @@ fn redis() {
     });
 }
 
-/// The programs of the newest PostgreSQL here.
+/// Returns the bin directory of the newest installed PostgreSQL.
 fn programs() -> String {
     let entries = fs::read_dir("/usr/lib/postgresql").unwrap().flatten();
     let mut folders: Vec<PathBuf> = entries.map(|entry| entry.path().join("bin")).collect();
@@ -270,7 +271,8 @@ fn pgsql() {
     });
 }
 
-/// The same data on all hosts: a first server that runs without the cluster, copied by the others, and stopped.
+/// Seeds all hosts with the same data: starts a first server outside the cluster, takes base
+/// backups on the others, and stops it.
 fn furnish_primary(stage: &Stage<'_>, bin: &str, hosts: &[String]) {
     let (first, others) = hosts.split_first().unwrap();
     for host in hosts {
@@ -313,14 +315,14 @@ fn furnish_primary(stage: &Stage<'_>, bin: &str, hosts: &[String]) {
     );
 }
 
-/// Commits that the client was told of, and when.
+/// Returns the commits acknowledged to the client, with their times.
 fn acknowledged(file: &Path) -> Vec<(u64, i64)> {
     let text = fs::read_to_string(file).unwrap_or_default();
     let pair = |line: &str| {
         let (n, at_ms) = line.split_once(' ')?;
         Some((n.parse().ok()?, at_ms.trim().parse().ok()?))
     };
-    // The last line may be half written.
+    // The last line may be partially written.
     let whole = text.rfind('\n').map_or("", |end| &text[..end]);
     whole.lines().filter_map(pair).collect()
 }

@@ -1,5 +1,5 @@
-//! A session of Debian's crmsh, as shipped: everyday commands of one who sets up a cluster, runs it, and takes it down
-//! again. What each did is read back from the cluster, on another host.
+//! Sessions with Debian's unmodified crmsh: the everyday commands to set up, operate and tear down
+//! a cluster. The effect of each command is verified on another host.
 
 use std::time::Duration;
 
@@ -16,10 +16,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("crmsh::shadows", CRM, || run(shadows::play)),
 ];
 
-/// By its full name: on PATH, `crm` may be ours.
+/// Absolute path, because `crm` on `PATH` may be ours.
 const CRM: &str = "/usr/sbin/crm";
 
-/// Gives an interactive command a terminal, which it wants for questions and for an editor.
+/// Runs a command under a pseudo-terminal, which prompts and editors need.
 const TERMINAL: &str = "python3 -c 'import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) >> 8)' ";
 
 fn run(play: fn(&mut Session<'_>)) {

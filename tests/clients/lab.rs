@@ -1,13 +1,13 @@
-//! The laboratory that all clients share: three real daemons, and a machine that looks to a client as if Systole, and
-//! no Pacemaker, were installed on it.
+//! Test cluster shared by all client sessions: three real daemons, on a machine that appears to
+//! have Systole installed instead of Pacemaker.
 //!
 //! ```text
-//! what the machine has           what is mounted over it, in our namespace only
-//!   /usr/sbin/cibadmin, ...        our program, which knows by its name what it is
-//!   /usr/lib/pacemaker             links to our program under the daemons' names
-//!   /usr/share/pacemaker           our schemas, as `systole schemas` writes them
-//!   /usr/lib/ocf/resource.d        others' resource agents, and ours beside them
-//!   /etc/hosts                     the hosts, by the names that the cluster knows
+//! path on the machine            mounted over it, in our namespace only
+//!   /usr/sbin/cibadmin, ...        our binary, which dispatches on its name
+//!   /usr/lib/pacemaker             symlinks to our binary under the daemons' names
+//!   /usr/share/pacemaker           our schemas, as written by `systole schemas`
+//!   /usr/lib/ocf/resource.d        third-party resource agents, plus ours
+//!   /etc/hosts                     the hosts, under their node names
 //!   /var/lib/pacemaker, /var/log   empty
 //! ```
 
@@ -25,16 +25,16 @@ use systole::xml::{self, Element, Limits, XPath};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[("lab::hold", "/", hold)];
 
-/// The program under test.
+/// The binary under test.
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_systole");
 
-/// Where the laboratory is; the same path in every host.
+/// The lab directory, which has the same path on every host.
 const TOP: &str = "/run/systole-lab";
 
-/// No command takes longer; the longest one waits for a cluster in which an order was lost.
+/// Timeout for any command. The slowest case is waiting for a cluster in which an action was lost.
 const LIMIT: Duration = Duration::from_secs(150);
 
-/// What a command did.
+/// Result of a command.
 #[derive(Debug, Clone)]
 pub(crate) struct Ran {
     pub(crate) line: String,
@@ -45,19 +45,19 @@ pub(crate) struct Ran {
 }
 
 impl Ran {
-    /// Both streams.
+    /// Returns standard output followed by standard error.
     pub(crate) fn text(&self) -> String {
         format!("{}{}", self.out, self.err)
     }
 }
 
-/// A running cluster of three, with nothing configured but that fencing is off.
+/// A running three-node cluster with fencing disabled and no other configuration.
 pub(crate) struct Stage<'a> {
     pub(crate) lab: &'a Lab,
     pub(crate) cluster: &'a Cluster<'a>,
 }
 
-/// Furnishes the machine, starts the cluster, and lets the play begin when all three hosts are online.
+/// Sets up the machine, starts the cluster, and calls `play` once all three hosts are online.
 pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
     furnish();
     let lab = Lab::build(Plan {
@@ -73,7 +73,8 @@ pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
         .iter()
         .map(|host| format!("{} {host}\n", lab.ip(host)));
     fs::write(machine().join("hosts"), known.collect::<String>()).unwrap();
-    // A session is not about time: a busy machine must not look like a failure of a host.
+    // Sessions do not test timing. Use a slow profile so that a busy machine is not mistaken for a
+    // host failure.
     let cluster = Cluster::found(&lab, Some("wan")).unwrap();
     cluster.await_all_online(30_000).unwrap();
     cluster.load("property stonith-enabled=false\n").unwrap();
@@ -84,12 +85,13 @@ pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
     cluster.check_daemons().unwrap();
 }
 
-/// Gives the machine the face that clients look for. Only in our mount namespace, which hosts inherit.
+/// Mounts the files that clients expect. This affects only our mount namespace, which the hosts
+/// inherit.
 pub(crate) fn furnish() {
     let top = machine();
     let daemons = top.join("daemons");
     links::make(&daemons, Path::new(PROGRAM), false).unwrap();
-    // Theirs is the client that we test.
+    // Remove our `crm`, because crmsh's is the client under test.
     fs::remove_file(daemons.join("crm")).unwrap();
     for name in links::names().filter(|name| *name != "crm") {
         for folder in ["/usr/sbin", "/usr/bin"] {
@@ -150,7 +152,7 @@ fn bind(from: &Path, to: &Path) {
 }
 
 impl Stage<'_> {
-    /// What a person's shell has on a host.
+    /// Returns the environment of an operator's shell on a host.
     pub(crate) fn environment(&self, host: &str) -> Vec<(&'static str, String)> {
         let disk = self.lab.disk(host).display().to_string();
         let daemons = format!("{TOP}/machine/daemons");
@@ -165,7 +167,7 @@ impl Stage<'_> {
         ]
     }
 
-    /// Runs a program on a host to its end, whatever that is.
+    /// Runs a program on a host and returns its result, whatever the exit status.
     pub(crate) fn run(&self, host: &str, argv: &[&str]) -> Ran {
         let start = Instant::now();
         let ended = self
@@ -181,55 +183,55 @@ impl Stage<'_> {
         }
     }
 
-    /// A host that is on.
+    /// Returns a powered-on host.
     pub(crate) fn host(&self) -> String {
         let mut names = self.lab.names().into_iter();
         names.find(|host| self.lab.is_on(host)).unwrap()
     }
 
-    /// Runs a line of shell on a host.
+    /// Runs a shell command on a host.
     pub(crate) fn sh(&self, host: &str, line: &str) -> Ran {
         let mut ran = self.run(host, &["/bin/sh", "-c", line]);
         line.clone_into(&mut ran.line);
         ran
     }
 
-    /// A file on a host's disk.
+    /// Writes a file on a host's disk and returns its path.
     pub(crate) fn file(&self, host: &str, name: &str, text: &str) -> String {
         let path = self.lab.disk(host).join(name);
         fs::write(&path, text).unwrap();
         path.display().to_string()
     }
 
-    /// The CIB as a host has it.
+    /// Returns the CIB as read on a host.
     pub(crate) fn cib_of(&self, host: &str) -> Element {
         let ran = self.run(host, &["cibadmin", "-Q"]);
         assert_eq!(ran.code, 0, "cibadmin -Q: {}", ran.text());
         xml::parse(&ran.out, &Limits::CIB).unwrap()
     }
 
-    /// The CIB as the last host has it: not the one on which commands are given.
+    /// Returns the CIB as read on the last host, which is not the one that runs the commands.
     pub(crate) fn cib(&self) -> Element {
         self.cib_of(&self.lab.names().pop().unwrap())
     }
 
-    /// How many elements or attributes an XPath finds in the CIB.
+    /// Returns the number of XPath matches in the CIB.
     pub(crate) fn count(&self, path: &str) -> usize {
         let cib = self.cib();
         XPath::parse(path).unwrap().select(&cib).unwrap().len()
     }
 
-    /// Waits until all that is to be done is done.
+    /// Waits until no actions are pending.
     pub(crate) fn settle(&self) {
         let host = self.lab.names().remove(0);
-        // An order that was lost is given up after 80 s.
+        // A lost action times out after 80 s.
         let ran = self.run(&host, &["crm_resource", "--wait", "--timeout=120s"]);
         if ran.code != 0 {
             panic!("the cluster does not settle: {}{}", ran.text(), self.logs());
         }
     }
 
-    /// The end of each daemon's log.
+    /// Returns the tail of each daemon's log.
     pub(crate) fn logs(&self) -> String {
         let end = |host: String| {
             let log = std::fs::read_to_string(self.lab.log(&host, "daemon")).unwrap_or_default();
@@ -240,7 +242,7 @@ impl Stage<'_> {
         self.lab.names().into_iter().map(end).collect()
     }
 
-    /// Waits until the cluster is settled and something is so.
+    /// Polls until a condition holds. Returns `false` on timeout.
     pub(crate) fn until(&self, limit: Duration, is_so: impl Fn() -> bool) -> bool {
         let end = Instant::now() + limit;
         loop {
@@ -254,7 +256,7 @@ impl Stage<'_> {
         }
     }
 
-    /// The hosts on which a resource runs, from the status of the cluster.
+    /// Returns the hosts on which a resource runs, according to the cluster status.
     pub(crate) fn runs_on(&self, rsc: &str) -> Vec<String> {
         self.instances(rsc)
             .into_iter()
@@ -262,7 +264,7 @@ impl Stage<'_> {
             .collect()
     }
 
-    /// The hosts on which a resource runs, each with its role.
+    /// Returns the hosts on which a resource runs, each with its role.
     pub(crate) fn instances(&self, rsc: &str) -> Vec<(String, String)> {
         let ran = self.run(&self.host(), &["crm_mon", "--output-as=xml"]);
         assert_eq!(ran.code, 0, "crm_mon: {}", ran.text());
@@ -284,7 +286,7 @@ impl Stage<'_> {
     }
 }
 
-/// Keeps a laboratory up for an hour, for a person to try things in.
+/// Keeps the lab running for an hour, for manual experiments.
 fn hold() {
     if std::env::var_os("SYSTOLE_HOLD").is_none() {
         return;

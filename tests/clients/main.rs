@@ -1,13 +1,14 @@
-//! Unmodified clients of Pacemaker against real Systole daemons: three hosts as network namespaces, Debian's own
-//! programs in them, and a long scripted session. What a command did is read back from the cluster.
+//! Tests unmodified Pacemaker clients against real Systole daemons. Each test runs a long scripted
+//! session of Debian's programs on three hosts (network namespaces), and verifies the effect of
+//! each command in the cluster.
 //!
-//! Each session runs in a process and in namespaces of its own. Where the machine allows none, or a client is not
-//! installed, it is skipped, aloud; with CI set that is a failure.
+//! Each session runs in its own process and namespaces. It is reported as skipped if namespaces are
+//! unavailable or the client is not installed; with `CI` set, that is a failure.
 //!
 //! ```text
 //! cargo test --test clients                                   all sessions
-//! cargo test --test clients -- crmsh                          those of one client
-//! SYSTOLE_HOLD=1 cargo test --test clients -- lab::hold       a laboratory to try things in; says how to enter it
+//! cargo test --test clients -- crmsh                          the sessions of one client
+//! SYSTOLE_HOLD=1 cargo test --test clients -- lab::hold       a lab for manual use; prints how to enter
 //! ```
 
 #![allow(
@@ -34,7 +35,8 @@ mod operator;
 mod pcs;
 mod session;
 
-/// A session fails by panicking. The second text names what must be installed for it, paths with blanks between them.
+/// A session: its name, the required paths (space-separated), and a function that panics on
+/// failure.
 type Scenario = (&'static str, &'static str, fn());
 
 const SCENARIO: &str = "SYSTOLE_SCENARIO";
@@ -59,7 +61,7 @@ fn main() -> ExitCode {
 
 fn outside() -> ExitCode {
     let mut arguments = Arguments::from_args();
-    // They wait for their clusters most of the time.
+    // Sessions spend most of their time waiting for their clusters.
     arguments.test_threads = arguments.test_threads.or(Some(3));
     let refused = match arguments.list {
         true => None,
@@ -91,7 +93,7 @@ fn outside() -> ExitCode {
     conclusion.exit_code()
 }
 
-/// Servers run as users of their own, which a user namespace of one user does not have.
+/// Database servers run as their own users, which a single-user namespace does not have.
 fn needs_root(name: &str) -> bool {
     name.starts_with("agents::") && !rustix::process::geteuid().is_root()
 }
@@ -110,7 +112,7 @@ fn run_in_child(name: &str) -> Result<(), Failed> {
     std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o755))?;
     child.env(SCENARIO, name).current_dir(directory.path());
     if std::env::var_os("SYSTOLE_HOLD").is_some() {
-        // Somebody looks on.
+        // Interactive use: do not capture the output.
         return match child.status()?.success() {
             true => Ok(()),
             false => Err("see above".into()),

@@ -1,5 +1,5 @@
-//! What our own shell has beside the words of others, on three daemons: what a drill foretells is what then happens, and a
-//! doctor sees every machine.
+//! Systole's own shell commands on three daemons: a drill's forecast matches what then happens, and
+//! `doctor` reaches every node.
 
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[("operator::foresees", "/", |
     });
 })];
 
-/// The answer of our shell, as JSON, and its exit code.
+/// Runs our crm shell and returns its exit code and JSON output.
 fn crm(stage: &Stage<'_>, line: &str) -> (i32, Value) {
     let words: Vec<&str> = [PROGRAM, "crm"]
         .into_iter()
@@ -35,7 +35,7 @@ fn verdict<'v>(verdicts: &'v Value, host: &str, rsc: &str) -> &'v Value {
     of(&of(verdicts, "failure", host)["resources"], "resource", rsc)
 }
 
-/// One resource may go anywhere, the other one runs on one host alone.
+/// Drills with one resource that can run anywhere and one that is restricted to a single host.
 fn drill(stage: &Stage<'_>) {
     let hosts = stage.lab.names();
     let text = format!(
@@ -72,13 +72,14 @@ fn drill(stage: &Stage<'_>) {
         "{told:#}"
     );
     assert!(!away.iter().any(|it| it["resource"] == "bound"), "{told:#}");
-    // The host was let in again, and what it preferred to run is there.
+    // The host is out of standby again, and runs the resource that prefers it.
     assert_eq!(stage.count("//nvpair[@name='standby'][@value='on']"), 0);
     stage.settle();
     assert_eq!(stage.runs_on("free"), [hosts[0].clone()]);
 }
 
-/// Every machine answers, and the one that alone can run something is a danger.
+/// Every node responds, and the only host that can run a resource is reported as a single point of
+/// failure.
 fn doctor(stage: &Stage<'_>) {
     let hosts = stage.lab.names();
     let (code, told) = crm(stage, "doctor --json");

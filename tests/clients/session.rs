@@ -1,5 +1,5 @@
-//! A session is a list of steps. A step that fails is noted and the session goes on, so that one run tells all that is
-//! wrong; at the end it fails if anything did.
+//! A session is a list of steps. A failed step is recorded and the session continues, so that one
+//! run reports all failures. The session fails at the end if any step failed.
 
 use std::time::Duration;
 
@@ -7,21 +7,21 @@ use systole::xml::Element;
 
 use super::lab::{Ran, Stage};
 
-/// Steps taken so far, and what went wrong.
+/// A client session, with the steps run so far and their failures.
 pub(crate) struct Session<'a> {
     pub(crate) stage: &'a Stage<'a>,
-    /// Where the commands are given.
+    /// Host on which the commands run.
     pub(crate) host: String,
-    /// The client: the beginning of every command.
+    /// The client command, which prefixes every step.
     client: Vec<String>,
-    /// How long one command may take.
+    /// Time limit for one command.
     limit: Duration,
     steps: usize,
     slowest: Option<Ran>,
     failures: Vec<String>,
 }
 
-/// Whether a step did what it should; the text says what is so instead.
+/// Result of a check. The error describes what was found instead.
 pub(crate) type Verdict = Result<(), String>;
 
 impl<'a> Session<'a> {
@@ -37,7 +37,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Gives a command in the words of the client; it must succeed in time, and its effect must be so.
+    /// Runs a client command. It must succeed within the time limit and pass `check`.
     pub(crate) fn step(&mut self, line: &str, check: impl FnOnce(&Stage<'_>, &Ran) -> Verdict) {
         let words = self.words(line);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -45,14 +45,14 @@ impl<'a> Session<'a> {
         self.judge(ran, 0, check);
     }
 
-    /// The same with a line of shell in which `$C` is the client.
+    /// Like `step`, for a shell command in which `$C` stands for the client.
     pub(crate) fn shell(&mut self, line: &str, check: impl FnOnce(&Stage<'_>, &Ran) -> Verdict) {
         let line = line.replace("$C", &self.client.join(" "));
         let ran = self.stage.sh(&self.host, &line);
         self.judge(ran, 0, check);
     }
 
-    /// A command that must be refused; the check looks at what was said, and that nothing has changed.
+    /// Runs a client command that must fail. `check` verifies the message and that nothing changed.
     pub(crate) fn refused(&mut self, line: &str, check: impl FnOnce(&Stage<'_>, &Ran) -> Verdict) {
         let words = self.words(line);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -61,7 +61,7 @@ impl<'a> Session<'a> {
         self.judge(ran, code, check);
     }
 
-    /// Words of a line; `'...'` keeps blanks.
+    /// Splits a line into arguments. Single quotes preserve spaces.
     fn words(&self, line: &str) -> Vec<String> {
         let mut words = self.client.clone();
         let mut quoted = false;
@@ -110,7 +110,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// The end: all failures at once.
+    /// Ends the session and reports all failures together.
     pub(crate) fn end(self) {
         if let Some(ran) = &self.slowest {
             let seconds = ran.took.as_secs_f64();
@@ -129,12 +129,12 @@ impl<'a> Session<'a> {
     }
 }
 
-/// A condition with a name.
+/// Turns a condition into a verdict, with `what` as the error message.
 pub(crate) fn that(is_so: bool, what: impl Into<String>) -> Verdict {
     if is_so { Ok(()) } else { Err(what.into()) }
 }
 
-/// A text has these parts.
+/// Checks that a text contains all of `parts`.
 pub(crate) fn says(text: &str, parts: &[&str]) -> Verdict {
     match parts.iter().find(|part| !text.contains(**part)) {
         Some(part) => Err(format!("it does not say `{part}`")),
@@ -142,12 +142,12 @@ pub(crate) fn says(text: &str, parts: &[&str]) -> Verdict {
     }
 }
 
-/// The CIB has what an XPath finds, once.
+/// Checks that an XPath has exactly one match in the CIB.
 pub(crate) fn has(path: &'static str) -> impl FnOnce(&Stage<'_>, &Ran) -> Verdict {
     has_times(path, 1)
 }
 
-/// The CIB has what an XPath finds, so many times.
+/// Checks that an XPath has exactly `times` matches in the CIB.
 pub(crate) fn has_times(
     path: &'static str,
     times: usize,
@@ -161,7 +161,7 @@ pub(crate) fn has_times(
     }
 }
 
-/// After the cluster has settled, a resource runs on so many hosts.
+/// Checks that, once the cluster has settled, a resource runs on this number of hosts.
 pub(crate) fn runs(rsc: &'static str, hosts: usize) -> impl FnOnce(&Stage<'_>, &Ran) -> Verdict {
     move |stage, _| {
         stage.settle();
@@ -174,12 +174,12 @@ pub(crate) fn runs(rsc: &'static str, hosts: usize) -> impl FnOnce(&Stage<'_>, &
     }
 }
 
-/// Standard output has these parts.
+/// Checks that standard output contains all of `parts`.
 pub(crate) fn prints(parts: &'static [&'static str]) -> impl FnOnce(&Stage<'_>, &Ran) -> Verdict {
     move |_, ran| says(&ran.out, parts)
 }
 
-/// After the cluster has settled, a resource runs here and nowhere else.
+/// Checks that, once the cluster has settled, a resource runs only on `host`.
 pub(crate) fn runs_at(
     rsc: &'static str,
     host: &'static str,
@@ -193,7 +193,7 @@ pub(crate) fn runs_at(
     }
 }
 
-/// After the cluster has settled, a host runs nothing.
+/// Checks that, once the cluster has settled, a host runs no resources.
 pub(crate) fn emptied(stage: &Stage<'_>, host: &str) -> Verdict {
     stage.settle();
     let shown = stage
@@ -207,19 +207,19 @@ pub(crate) fn emptied(stage: &Stage<'_>, host: &str) -> Verdict {
     that(count == "0", format!("{count} resources run on {host}"))
 }
 
-/// An attribute of an element of the CIB.
+/// Returns an attribute of the CIB element with this ID.
 pub(crate) fn attribute(cib: &Element, id: &str, name: &str) -> Option<String> {
     cib.find_id(id)?.get(name).map(str::to_owned)
 }
 
-/// A configuration as text, without the attributes of the document.
+/// Returns the configuration section as text, without the attributes of the root element.
 pub(crate) fn configuration(cib: &Element) -> String {
     cib.child("configuration")
         .map(systole::xml::write::pretty)
         .unwrap_or_default()
 }
 
-/// That it succeeds, in time, is all there is to see.
+/// No further check: the command only has to succeed in time.
 pub(crate) fn succeeds(_: &Stage<'_>, _: &Ran) -> Verdict {
     Ok(())
 }

@@ -1,9 +1,11 @@
-//! A decision that is made with what the ones before left is the decision that is made without.
+//! Checks that incremental scheduling, which reuses cached state, gives the same result as a full
+//! run.
 
 use systole::policy::{Input, Kept, Outcome, schedule, schedule_again};
 use systole::xml::Element;
 
-/// The CIB, some small changes of it, and the CIB once more: each decided with what was kept so far, and from nothing.
+/// Schedules the CIB, several small variations of it, and the CIB again, each both incrementally
+/// and from scratch, and compares the results.
 pub(crate) fn decided_alike(cib: &Element) -> Result<(), String> {
     let steps = [
         ("as recorded", cib.clone()),
@@ -19,7 +21,7 @@ pub(crate) fn decided_alike(cib: &Element) -> Result<(), String> {
     ];
     let mut kept = Kept::default();
     for (turn, (what, cib)) in (0..).zip(&steps) {
-        // Time goes on, and some runs record causes.
+        // Advance the time, and record causes in some runs.
         let input = Input {
             causes: turn % 3 == 0,
             ..Input::at(1_700_000_000 + turn)
@@ -51,7 +53,7 @@ fn said(outcome: &Outcome) -> String {
     )
 }
 
-/// The entries of the last node that has any.
+/// Returns the history entries of the last node that has any.
 fn entries(cib: &mut Element) -> Option<&mut Element> {
     let status = cib.child_mut("status")?;
     let has = |state: &Element| {

@@ -1,5 +1,6 @@
-//! What counts as the same answer. White space, blank lines, the numbers of actions and the order of synapses
-//! do not count; neither do `crm_feature_set`, `batch-limit` and the name of the step that printed a score.
+//! Normalizes and compares scheduler output. Ignores white space, blank lines, action numbers, the
+//! order of synapses, `crm_feature_set`, `batch-limit`, and the name of the step that printed a
+//! score.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,17 +10,17 @@ use systole::xml::{Element, Limits, read};
 /// A level at which a case is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Level {
-    /// The text of a simulated run.
+    /// The text output of a simulated run.
     Summary,
     /// Placement scores.
     Scores,
-    /// Actions and what they wait for.
+    /// Actions and their dependencies.
     Graph,
-    /// The same with all attributes.
+    /// Actions and dependencies with all attributes.
     Attributes,
 }
 
-/// All of them.
+/// All comparison levels.
 pub(crate) const LEVELS: [Level; 4] = [
     Level::Summary,
     Level::Scores,
@@ -28,7 +29,7 @@ pub(crate) const LEVELS: [Level; 4] = [
 ];
 
 impl Level {
-    /// The level with this name.
+    /// Returns the level with this name.
     pub(crate) fn named(name: &str) -> Option<Self> {
         LEVELS.into_iter().find(|level| level.to_string() == name)
     }
@@ -45,14 +46,14 @@ impl fmt::Display for Level {
     }
 }
 
-/// Two answers that are not the same.
+/// A mismatch between the recorded output and ours.
 #[derive(Debug, Clone)]
 pub(crate) struct Difference {
-    /// What is recorded.
+    /// The recorded output.
     pub(crate) want: Vec<String>,
-    /// What we say.
+    /// Our output.
     pub(crate) got: Vec<String>,
-    /// What was said on standard error.
+    /// Our standard error.
     pub(crate) errors: String,
 }
 
@@ -68,7 +69,8 @@ impl fmt::Display for Difference {
     }
 }
 
-/// Lines that were lost (`-`) and that are new (`+`), in order, by the longest common part.
+/// Returns the removed (`-`) and added (`+`) lines in order, based on the longest common
+/// subsequence.
 fn diff(want: &[String], got: &[String]) -> Vec<String> {
     let mut common = vec![vec![0u32; got.len() + 1]; want.len() + 1];
     for i in (0..want.len()).rev() {
@@ -95,7 +97,7 @@ fn diff(want: &[String], got: &[String]) -> Vec<String> {
     lines
 }
 
-/// The lines without any white space, and without those that have nothing else.
+/// Returns the non-blank lines with all white space removed.
 pub(crate) fn squeeze(text: &str) -> Vec<String> {
     text.lines()
         .map(|line| {
@@ -107,7 +109,7 @@ pub(crate) fn squeeze(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Score lines as a multiset, without the step that printed them.
+/// Returns the score lines as a multiset, without the name of the step that printed them.
 pub(crate) fn score_lines(text: &str) -> Vec<String> {
     let mut lines: Vec<String> = text
         .lines()
@@ -127,7 +129,7 @@ pub(crate) fn score_lines(text: &str) -> Vec<String> {
     lines
 }
 
-/// One row per synapse, numbers replaced by what they stand for.
+/// Returns one row per synapse, with action numbers replaced by action descriptions.
 pub(crate) fn graph_rows(text: &str, with_attributes: bool) -> Vec<String> {
     let root = match read::parse(text, &Limits::default()) {
         Ok(root) => root,

@@ -1,4 +1,4 @@
-//! `tests/known-gaps.txt`: what we do not answer rightly yet.
+//! `tests/known-gaps.txt`: the cases in which our output still differs from the recording.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ fn path() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/known-gaps.txt")
 }
 
-/// The listed levels by case.
+/// Returns the listed levels for each case.
 pub(crate) fn read() -> BTreeMap<String, BTreeSet<Level>> {
     let text = std::fs::read_to_string(path()).unwrap_or_default();
     let mut known: BTreeMap<String, BTreeSet<Level>> = BTreeMap::new();
@@ -30,7 +30,7 @@ pub(crate) fn read() -> BTreeMap<String, BTreeSet<Level>> {
     known
 }
 
-/// Write the list anew.
+/// Rewrites the list.
 pub(crate) fn write(found: &BTreeMap<String, BTreeMap<Level, Difference>>) {
     let mut text = HEADER.to_owned();
     for (case, differences) in found {
@@ -41,7 +41,7 @@ pub(crate) fn write(found: &BTreeMap<String, BTreeMap<Level, Difference>>) {
     std::fs::write(path(), text).expect("a writable tests folder");
 }
 
-/// A case is as it should be when it fails at the listed levels and no others.
+/// A case passes if it differs at exactly the listed levels.
 pub(crate) fn verdict(
     case: &str,
     listed: &BTreeSet<Level>,

@@ -1,16 +1,17 @@
-//! Every recorded case of a scheduler's input and answer, as a test with its name.
+//! Scheduler conformance tests: one test for each recorded pair of scheduler input and output.
 //!
-//! A case is held against what is recorded at four levels: the text of a simulated run (`summary`), the placement
-//! scores (`scores`), the transition graph (`graph`), and every attribute in it (`attributes`).
+//! Each case is compared with its recording at four levels: the text of a simulated run
+//! (`summary`), the placement scores (`scores`), the transition graph (`graph`), and every
+//! attribute in the graph (`attributes`).
 //!
-//! `known-gaps.txt` lists what we do not answer rightly yet, one `case level` per line. A case that fails without
-//! being listed fails the run, and so does a listed one that passes: the list only shrinks.
+//! `known-gaps.txt` lists the known differences, one `case level` per line. An unlisted difference
+//! fails the run, and so does a listed case that passes, so the list can only shrink.
 //!
 //! ```text
-//! cargo test --test conformance                        all of them
-//! cargo test --test conformance -- group1 --exact      one of them, with the difference
-//! SYSTOLE_GAPS=write cargo test --test conformance     write the list anew
-//! SYSTOLE_DIFFS=DIR cargo test --test conformance      the differences as files DIR/CASE.LEVEL
+//! cargo test --test conformance                        all cases
+//! cargo test --test conformance -- group1 --exact      one case, with its diff
+//! SYSTOLE_GAPS=write cargo test --test conformance     rewrite the list
+//! SYSTOLE_DIFFS=DIR cargo test --test conformance      write the diffs to DIR/CASE.LEVEL
 //! ```
 
 mod again;
@@ -38,7 +39,7 @@ struct Case {
     args: Vec<String>,
 }
 
-/// What differed, by case and level; filled in while tests run.
+/// Differences by case and level, collected while the tests run.
 type Found = Arc<Mutex<BTreeMap<String, BTreeMap<Level, Difference>>>>;
 
 fn main() -> ExitCode {
@@ -97,7 +98,8 @@ fn main() -> ExitCode {
     conclusion.exit_code()
 }
 
-/// Run a case both ways and compare what comes out.
+/// Simulates a case twice (for the summary, then for scores and graph) and compares the output with
+/// the recording.
 fn hold_against_record(case: &Case, folder: &Path) -> Result<BTreeMap<Level, Difference>, String> {
     let recorded = |kind: &str| {
         let path = folder.join(kind).join(format!("{}.{kind}", case.name));
@@ -143,7 +145,7 @@ fn hold_against_record(case: &Case, folder: &Path) -> Result<BTreeMap<Level, Dif
         let rows = |text: &str| compare::graph_rows(text, level == Level::Attributes);
         note(level, rows(&recorded("exp")), rows(&graph), &errors);
     }
-    // Where the graph is known to be wrong, broken rules are part of what is wrong.
+    // If the graph already differs, report invariant violations as part of that difference.
     match (rules, found.get_mut(&Level::Graph)) {
         (Err(broken), Some(difference)) => difference.errors.push_str(&broken),
         (rules, _) => rules?,
@@ -151,7 +153,7 @@ fn hold_against_record(case: &Case, folder: &Path) -> Result<BTreeMap<Level, Dif
     Ok(found)
 }
 
-/// Whatever it says, a graph must keep to the rules of every graph.
+/// Checks the invariants that every transition graph must satisfy, whatever its content.
 fn obeys_the_rules(input: &Path, graph: &str) -> Result<(), String> {
     let parse = |text: &[u8]| xml::parse(text, &Limits::default()).map_err(|e| e.to_string());
     let graph = graph::read(&parse(graph.as_bytes())?).map_err(|error| error.to_string())?;
@@ -169,7 +171,8 @@ fn obeys_the_rules(input: &Path, graph: &str) -> Result<(), String> {
     }
 }
 
-/// `systole simulate -x INPUT OPTIONS ARGS` within this process: standard output and standard error.
+/// Runs `systole simulate -x INPUT OPTIONS ARGS` in-process. Returns standard output and standard
+/// error.
 fn simulate(input: &Path, options: &[OsString], args: &[String]) -> (String, String) {
     let mut words: Vec<OsString> = vec!["-x".into(), input.as_os_str().to_owned()];
     words.extend(options.iter().cloned());
@@ -223,7 +226,7 @@ fn write_differences(folder: &Path, found: &BTreeMap<String, BTreeMap<Level, Dif
                     std::fs::write(path, difference.to_string()).expect("a writable folder");
                 }
                 None => {
-                    // A difference of an earlier run that is gone now.
+                    // Remove any stale diff from an earlier run.
                     let _ = std::fs::remove_file(path);
                 }
             }

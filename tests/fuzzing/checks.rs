@@ -1,4 +1,4 @@
-//! What must hold of the answer to any CIB.
+//! Properties that the policy engine's output must have for any CIB.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -13,19 +13,19 @@ use systole::xml::{Element, write};
 use crate::generate::input;
 use crate::orders;
 
-/// Plans that may follow each other before the cluster must be at rest.
+/// Maximum number of consecutive transitions before the cluster must be stable.
 const ROUNDS: i64 = 8;
 
-/// Begins the kind of problems in which nothing forbidden happens, but something wanted does not either. An older
-/// implementation has them, too, on the same CIBs or others.
+/// Prefix for the kinds of liveness problems, in which nothing unsafe happens but the desired state
+/// is not reached. Pacemaker 2.1 has them too, on the same or other CIBs.
 pub(crate) const STUCK: &str = "stuck:";
 
-/// What is wrong, in one line that says which kind it is, and more.
+/// A failed property: a one-line kind and the details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Problem {
-    /// `panic`, `violation`, ...: two problems of one kind may be one.
+    /// `panic`, `violation`, ... Problems of the same kind may have the same cause.
     pub(crate) kind: String,
-    /// What was seen.
+    /// Details of the failure.
     pub(crate) text: String,
 }
 
@@ -38,7 +38,7 @@ impl Problem {
     }
 }
 
-/// All that can be said about the answer to this CIB.
+/// Checks all properties for this CIB, catching panics.
 pub(crate) fn hold(cib: &Element) -> Result<(), Problem> {
     let run = AssertUnwindSafe(|| unguarded(cib));
     match catch_unwind(run) {
@@ -65,24 +65,24 @@ fn unguarded(cib: &Element) -> Result<(), Problem> {
             format!("{first}\n--\n{second}"),
         ));
     }
-    // What the door refuses needs an answer, but not a good one.
+    // A CIB that fails schema validation must produce a result, but not a correct one.
     if !schema::check(&Cib::new(cib.clone())).is_empty() {
         return Ok(());
     }
-    // Whom an action on one of two nodes of the same name is meant for, nobody can say.
+    // If two nodes have the same name, the target of an action is ambiguous.
     if namesakes(cib) {
         return Ok(());
     }
     let contradictory = orders::contradictory(cib);
     obeys(&outcome.graph, cib, contradictory)?;
-    // Nobody can follow orders that contradict each other to the end.
+    // With contradictory ordering constraints, no transition can complete.
     if contradictory {
         return Ok(());
     }
     settles(cib, outcome, &mut kept)
 }
 
-/// Whether two nodes have one name.
+/// Whether two nodes have the same name.
 fn namesakes(cib: &Element) -> bool {
     let nodes = cib.descend(&["configuration", "nodes"]);
     let mut names = BTreeSet::new();
@@ -93,11 +93,11 @@ fn namesakes(cib: &Element) -> bool {
     !named.all(|name| names.insert(name))
 }
 
-/// Everything that anybody gets to see.
+/// Formats all externally visible parts of an outcome.
 fn spoken(outcome: &Outcome) -> String {
     let mut text = write::pretty(&graph::write(&outcome.graph));
     for line in &outcome.scores {
-        // Writing to a string does not fail.
+        // Writing to a string cannot fail.
         let _ = writeln!(text, "{line:?}");
     }
     for line in &outcome.summary {
@@ -122,7 +122,7 @@ fn obeys(graph: &Graph, cib: &Element, contradictory: bool) -> Result<(), Proble
     if broken.iter().any(|one| one.rule == Rule::Cycle) && orders::contradictory_in_places(cib) {
         broken.retain(|one| one.rule != Rule::Cycle);
     }
-    // What breaks a promise is said first.
+    // Report safety violations first.
     broken.sort_by_key(|one| never_done(one.rule));
     let Some(first) = broken.first() else {
         return Ok(());
@@ -142,7 +142,7 @@ fn obeys(graph: &Graph, cib: &Element, contradictory: bool) -> Result<(), Proble
     ))
 }
 
-/// What would really be done.
+/// Returns the real (non-pseudo) actions of a graph.
 fn deeds(graph: &Graph) -> Vec<String> {
     let mut deeds: Vec<String> = graph
         .actions()
@@ -156,7 +156,7 @@ fn deeds(graph: &Graph) -> Vec<String> {
     deeds
 }
 
-/// Carried out again and again, plans come to an end.
+/// Checks that repeatedly executing the transitions converges.
 fn settles(cib: &Element, first: Outcome, kept: &mut Kept) -> Result<(), Problem> {
     let mut outcome = first;
     let mut cib = cib.clone();
@@ -167,15 +167,17 @@ fn settles(cib: &Element, first: Outcome, kept: &mut Kept) -> Result<(), Problem
             return Ok(());
         }
         seen.push(now);
-        // What was done at one time is in no order where call ids say nothing, on different nodes.
+        // Advance the time each round: across nodes, call IDs cannot order operations with equal
+        // timestamps.
         let mut draft = Draft::new(&cib, crate::status::NOW_S + 1 + round);
         draft.forgets = true;
         let known = Known::of(&outcome.facts);
         let circle = has_circle(&outcome.graph);
         match execute(&outcome.graph, &mut draft, &known, &[]) {
-            // The status names a node twice: nothing can be tried on it.
+            // The status lists a node twice, so it cannot be simulated.
             Err(_) => return Ok(()),
-            // Orders that contradict each other, or it would have been said before.
+            // The cycle comes from contradictory ordering constraints; any other would have been
+            // reported above.
             Ok(_) if circle => return Ok(()),
             Ok(done) if done.ending == Ending::Terminated => {
                 return Err(Problem::new(
@@ -187,7 +189,7 @@ fn settles(cib: &Element, first: Outcome, kept: &mut Kept) -> Result<(), Problem
         }
         cib = draft.cib().clone();
         outcome = policy::schedule(&cib, &input(&cib));
-        // With what the decision before left, the same comes out.
+        // Incremental scheduling must give the same result.
         let again = policy::schedule_again(&cib, &input(&cib), kept);
         let (anew, again) = (spoken(&outcome), spoken(&again));
         if anew != again {

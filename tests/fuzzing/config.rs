@@ -1,75 +1,77 @@
-//! A configuration from nothing: options, nodes, the resource tree. What it makes is what a person could write.
+//! Generates a random configuration: options, nodes and the resource tree. The result is one that a
+//! user could write.
 
 use systole::xml::Element;
 
 use crate::constraints;
 use crate::dice::Dice;
 
-/// Which words of the language are used.
+/// The subset of configuration features to generate.
 ///
-/// The shared ones leave out what series 3.0 does otherwise than 2.1 by the rules:
+/// `Shared` omits the features whose documented behaviour differs between Pacemaker 2.1 and 3.0:
 ///
-/// | left out | why |
+/// | omitted | reason |
 /// |---|---|
 /// | promotable clones | promotion scores and their order, rules/placement §22 |
-/// | nodes in maintenance | what is active there is in maintenance itself, not only unmanaged, rules/input §26 |
-/// | utilization | `load_stopped` points without followers, rules/actions §17 |
-/// | naming what is in a clone | found by its name, rules/placement §7.1 |
-/// | `require-all="false"` | a clone counts when it runs, not when it begins to, rules/actions §10.5 |
-/// | `terminate` | other words, rules/input §33 |
+/// | nodes in maintenance | resources active there are in maintenance, not just unmanaged, rules/input §26 |
+/// | utilization | `load_stopped` actions without successors, rules/actions §17 |
+/// | references to a clone's child | resolved by name, rules/placement §7.1 |
+/// | `require-all="false"` | a clone counts once it is running, not when it starts, rules/actions §10.5 |
+/// | `terminate` | different accepted values, rules/input §33 |
 /// | tickets, templates, bundles, `critical`, `on-fail="demote"` | not part of this comparison |
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flavour {
-    /// All of them.
+    /// All features.
     Everything,
-    /// Those whose meaning did not change between series 2.1 and 3.0, so that an older program may be asked.
+    /// Features whose meaning is the same in 2.1 and 3.0, so that Pacemaker 2.1 can serve as an
+    /// oracle.
     Shared,
 }
 
-/// What a primitive is to the rest of the generator.
+/// Description of a generated primitive, for the rest of the generator.
 #[derive(Debug, Clone)]
 pub(crate) struct Primitive {
-    /// Its id.
+    /// Resource ID.
     pub(crate) id: String,
-    /// Instances that history may speak of: `None` outside of clones.
+    /// Number of instances that may appear in the history, or `None` outside a clone.
     pub(crate) instances: Option<usize>,
-    /// Whether instances are told apart by their number.
+    /// Whether the clone is globally unique, so that instances are identified by number.
     pub(crate) unique: bool,
     /// Whether it can be promoted.
     pub(crate) promotable: bool,
     /// `stonith` or `ocf`.
     pub(crate) class: &'static str,
-    /// Its agent.
+    /// Agent type.
     pub(crate) kind: &'static str,
     /// Recurring operations: name and interval in ms.
     pub(crate) recurring: Vec<(String, u64)>,
 }
 
-/// A resource as constraints see it.
+/// A resource that constraints can refer to.
 #[derive(Debug, Clone)]
 pub(crate) struct Name {
-    /// Its id.
+    /// Resource ID.
     pub(crate) id: String,
     /// Whether it can be promoted.
     pub(crate) promotable: bool,
-    /// The number of the outermost resource that it is, or is in.
+    /// Index of the top-level resource that is or contains this one.
     pub(crate) top: usize,
 }
 
-/// A configuration and what was put into it.
+/// Inventory of a generated configuration.
 #[derive(Debug, Clone)]
 pub(crate) struct World {
-    /// Which words are used.
+    /// The feature subset in use.
     pub(crate) flavour: Flavour,
-    /// Node names and their ids.
+    /// Node names and their IDs.
     pub(crate) nodes: Vec<(String, String)>,
-    /// Every primitive, those in groups and clones too.
+    /// All primitives, including those in groups and clones.
     pub(crate) primitives: Vec<Primitive>,
-    /// What constraints may name.
+    /// Resources that constraints can refer to.
     pub(crate) names: Vec<Name>,
     /// Whether constraints may contradict each other.
     pub(crate) wild: bool,
-    /// Tickets that are asked for.
+    /// Tickets referenced by constraints.
     pub(crate) tickets: Vec<String>,
     templated: bool,
     counter: usize,
@@ -77,13 +79,13 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// An id that nothing else has.
+    /// Returns a new unique ID.
     pub(crate) fn fresh(&mut self, prefix: &str) -> String {
         self.counter += 1;
         format!("{prefix}-{}", self.counter)
     }
 
-    /// One name and value of a block, with an id.
+    /// Returns an `nvpair` element with a new ID.
     pub(crate) fn nvpair(&mut self, name: &str, value: &str) -> Element {
         Element::new("nvpair")
             .with("id", self.fresh("nv"))
@@ -91,7 +93,7 @@ impl World {
             .with("value", value)
     }
 
-    /// A block of pairs; nothing when there are none.
+    /// Returns an attribute set with these pairs, or `None` if there are none.
     pub(crate) fn block(&mut self, tag: &str, pairs: &[(String, String)]) -> Option<Element> {
         if pairs.is_empty() {
             return None;
@@ -110,13 +112,13 @@ impl World {
         });
     }
 
-    /// The name of a node.
+    /// Returns the name of a random node.
     pub(crate) fn node(&self, dice: &mut Dice) -> String {
         self.nodes[dice.below(self.nodes.len())].0.clone()
     }
 }
 
-/// Pairs of a block as they are collected.
+/// Name-value pairs collected for an attribute set.
 pub(crate) type Pairs = Vec<(String, String)>;
 
 fn maybe(dice: &mut Dice, pairs: &mut Pairs, percent: usize, name: &str, values: &[&str]) {
@@ -125,7 +127,7 @@ fn maybe(dice: &mut Dice, pairs: &mut Pairs, percent: usize, name: &str, values:
     }
 }
 
-/// A whole configuration.
+/// Generates a complete configuration.
 pub(crate) fn configuration(dice: &mut Dice, flavour: Flavour) -> (World, Element) {
     let mut world = World {
         flavour,
@@ -341,7 +343,7 @@ fn device(dice: &mut Dice, world: &mut World) -> Element {
         .with_children(operations)
 }
 
-/// Operations of a primitive, and those of them that recur.
+/// Generates the operations of a primitive, and also returns the recurring ones.
 fn operations(
     dice: &mut Dice,
     world: &mut World,
@@ -410,7 +412,7 @@ fn operations(
     (section.has_children().then_some(section), recurring)
 }
 
-/// Where a primitive stands.
+/// Properties of the clone or bundle that contains a primitive.
 #[derive(Debug, Clone, Copy)]
 struct Inside {
     instances: Option<usize>,
@@ -442,7 +444,7 @@ fn primitive(dice: &mut Dice, world: &mut World, inside: Inside, utilization: bo
         kind,
         recurring,
     });
-    // The older program does not find a primitive in a clone by its name. (rules/placement §7.1)
+    // Pacemaker 2.1 cannot resolve a cloned primitive by name. (rules/placement §7.1)
     if inside.instances.is_none() || world.flavour == Flavour::Everything {
         world.name(&id, inside.promotable);
     }
@@ -570,7 +572,8 @@ fn bundle(dice: &mut Dice, world: &mut World) -> Element {
             promotable,
         };
         bundle.push(primitive(dice, world, inside, false));
-        // It never ran outside of its container: what a host says of that name is not this resource.
+        // Generate no history: it never runs outside its container, so a host's entry with that
+        // name is another resource.
         world.primitives.pop();
     }
     bundle

@@ -1,4 +1,5 @@
-//! Constraints of every kind between resources that are there, and now and then one that is not.
+//! Generates constraints of every kind between existing resources, and occasionally a nonexistent
+//! one.
 
 use std::cmp::Ordering;
 
@@ -27,7 +28,7 @@ const KINDS: [&str; 5] = [
     "Mandatory",
 ];
 
-/// The whole section.
+/// Generates the constraints section.
 pub(crate) fn all(dice: &mut Dice, world: &mut World) -> Element {
     let mut section = Element::new("constraints");
     if world.names.is_empty() {
@@ -41,7 +42,7 @@ pub(crate) fn all(dice: &mut Dice, world: &mut World) -> Element {
     section
 }
 
-/// Any resource.
+/// Picks a random resource.
 fn name(dice: &mut Dice, world: &World) -> Name {
     if world.flavour == Flavour::Everything && dice.chance(1) {
         return Name {
@@ -53,7 +54,8 @@ fn name(dice: &mut Dice, world: &World) -> Name {
     world.names[dice.below(world.names.len())].clone()
 }
 
-/// Two that stand one behind the other, so that constraints do not contradict each other; any two where they may.
+/// Picks two resources in configuration order, so that constraints cannot contradict each other, or
+/// any two if contradictions are allowed.
 fn two(dice: &mut Dice, world: &World) -> Option<[Name; 2]> {
     for _ in 0..8 {
         let (first, second) = (name(dice, world), name(dice, world));
@@ -214,7 +216,7 @@ fn sets(dice: &mut Dice, world: &mut World, tag: &str) -> Element {
     } else {
         names.dedup_by(|a, b| a.id == b.id);
     }
-    // In a set of colocated resources the later one depends, across sets the earlier one does.
+    // Within a colocation set the later resource is the dependent; across sets the earlier one is.
     if tag == "rsc_colocation" {
         names.truncate(3);
     }

@@ -1,12 +1,12 @@
-//! The one source of chance. A seed must mean the same CIB tomorrow, so this is a fixed algorithm (SplitMix64) and not
-//! the generator of a library, which may change with its version.
+//! The fuzzer's only source of randomness. A seed must always produce the same CIB, so this uses a
+//! fixed algorithm (SplitMix64) rather than a library generator, which may change between versions.
 
-/// Numbers that look random and follow from a seed.
+/// Seeded pseudo-random number generator.
 #[derive(Debug, Clone)]
 pub(crate) struct Dice(u64);
 
 impl Dice {
-    /// The dice of a seed.
+    /// Creates a generator from a seed.
     pub(crate) fn new(seed: u64) -> Self {
         Dice(seed)
     }
@@ -19,28 +19,28 @@ impl Dice {
         z ^ (z >> 31)
     }
 
-    /// One of `0..bound`; 0 when there is none.
+    /// Returns a number in `0..bound`, or 0 if the range is empty.
     pub(crate) fn below(&mut self, bound: usize) -> usize {
         let drawn = self.next() >> 1;
         usize::try_from(drawn).unwrap_or(0) % bound.max(1)
     }
 
-    /// One of `low..=high`.
+    /// Returns a number in `low..=high`.
     pub(crate) fn range(&mut self, low: usize, high: usize) -> usize {
         low + self.below(high - low + 1)
     }
 
-    /// True in so many of a hundred cases.
+    /// Returns `true` with the given probability in percent.
     pub(crate) fn chance(&mut self, percent: usize) -> bool {
         self.below(100) < percent
     }
 
-    /// One of these.
+    /// Picks a random element.
     pub(crate) fn pick<'a, T: ?Sized>(&mut self, from: &[&'a T]) -> &'a T {
         from[self.below(from.len())]
     }
 
-    /// One of these, owned.
+    /// Picks a random element and clones it.
     pub(crate) fn one_of<T: Clone>(&mut self, from: &[T]) -> T {
         from[self.below(from.len())].clone()
     }

@@ -1,5 +1,5 @@
-//! One seed, one CIB. Three ways lead to one: a status thrown together, a status that the cluster lived through, and a
-//! recorded case that was changed.
+//! Generates one CIB per seed, in one of three ways: with a random status, with a status from
+//! simulated transitions, or by mutating a recorded case.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use crate::config::{self, Flavour};
 use crate::dice::Dice;
 use crate::status::{self, NOW_S};
 
-/// The input of a run on this CIB: its own time when it has one.
+/// Returns the scheduler input for a CIB, using its `execution-date` if present.
 pub(crate) fn input(cib: &Element) -> Input {
     let date = cib.get("execution-date").and_then(|text| text.parse().ok());
     Input {
@@ -21,7 +21,7 @@ pub(crate) fn input(cib: &Element) -> Input {
     }
 }
 
-/// A CIB from nothing.
+/// Generates a CIB from scratch.
 pub(crate) fn cib(seed: u64, flavour: Flavour) -> Element {
     let mut dice = Dice::new(seed);
     let (world, configuration) = config::configuration(&mut dice, flavour);
@@ -45,7 +45,8 @@ pub(crate) fn cib(seed: u64, flavour: Flavour) -> Element {
     cib
 }
 
-/// What becomes of a CIB when its plan is carried out, some of it fails, and then something happens to a node.
+/// Advances a CIB: simulates its transition with some failed actions, then possibly injects a node
+/// event.
 fn live(dice: &mut Dice, cib: Element) -> Element {
     let outcome = policy::schedule(&cib, &input(&cib));
     let mut draft = Draft::new(&cib, NOW_S);
@@ -60,7 +61,7 @@ fn live(dice: &mut Dice, cib: Element) -> Element {
             }
         }
     }
-    // A status that names a node twice is one that nothing can be tried on.
+    // A status that lists a node twice cannot be simulated.
     if execute(
         &outcome.graph,
         &mut draft,
@@ -92,7 +93,8 @@ fn live(dice: &mut Dice, cib: Element) -> Element {
     }
 }
 
-/// The simulation writes a cancellation down as a result; a node forgets the monitor instead.
+/// The simulator records a cancellation as a result, whereas a real node removes the monitor's
+/// entry. Does the latter.
 fn forget_cancelled(cib: &mut Element) {
     for at in places(cib) {
         let Some(entry) = cib.at_mut(&at).filter(|element| element.is("lrm_resource")) else {
@@ -121,7 +123,7 @@ fn node_names(cib: &Element) -> Vec<String> {
         .collect()
 }
 
-/// A recorded case that was changed, or composed with another one.
+/// Returns a recorded case that was mutated or spliced with another one.
 pub(crate) fn mutant(seed: u64, cases: &[std::path::PathBuf]) -> Element {
     let mut dice = Dice::new(seed);
     let mut cib = read(&cases[dice.below(cases.len())]);
@@ -132,17 +134,17 @@ pub(crate) fn mutant(seed: u64, cases: &[std::path::PathBuf]) -> Element {
     cib
 }
 
-/// A CIB from a file.
+/// Reads a CIB from a file.
 pub(crate) fn read(path: &Path) -> Element {
     let bytes = std::fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     xml::parse(&bytes, &Limits::default())
         .unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Where an element stands: positions from the root down.
+/// Path of an element, as child indices from the root.
 pub(crate) type At = Vec<usize>;
 
-/// All elements below the root, parents first.
+/// Returns the paths of all elements below the root, parents first.
 pub(crate) fn places(root: &Element) -> Vec<At> {
     fn walk(element: &Element, at: &mut At, found: &mut Vec<At>) {
         for (index, node) in element.nodes().iter().enumerate() {
@@ -159,7 +161,7 @@ pub(crate) fn places(root: &Element) -> Vec<At> {
     found
 }
 
-/// Deep enough not to be a section itself.
+/// Returns the paths of the elements below section level.
 fn inner(root: &Element) -> Vec<At> {
     let mut all = places(root);
     all.retain(|at| at.len() > 2);
@@ -174,20 +176,20 @@ fn mutate(dice: &mut Dice, cib: &mut Element, other: &Element) {
     let at = all[dice.below(all.len())].clone();
     let (last, parent) = at.split_last().expect("inner places are deep");
     match dice.below(10) {
-        // Something is gone.
+        // Delete an element.
         0..3 => {
             if let Some(parent) = cib.at_mut(parent) {
                 parent.nodes_mut().remove(*last);
             }
         }
-        // Something stands twice.
+        // Duplicate an element.
         3 => {
             if let Some(parent) = cib.at_mut(parent) {
                 let copy = parent.nodes()[*last].clone();
                 parent.nodes_mut().insert(*last, copy);
             }
         }
-        // An attribute says what another one of its name says elsewhere.
+        // Replace an attribute value with that of the same attribute elsewhere.
         4..8 => {
             let Some(element) = cib.at(&at) else { return };
             let attributes: Vec<String> = element.attrs().map(|(name, _)| name.into()).collect();
@@ -209,7 +211,7 @@ fn mutate(dice: &mut Dice, cib: &mut Element, other: &Element) {
                 element.set(&name, &value);
             }
         }
-        // An attribute is gone.
+        // Delete an attribute.
         8 => {
             let Some(element) = cib.at_mut(&at) else {
                 return;
@@ -219,7 +221,7 @@ fn mutate(dice: &mut Dice, cib: &mut Element, other: &Element) {
                 element.unset(&attributes[dice.below(attributes.len())]);
             }
         }
-        // A child of the other CIB comes into the section of the same name.
+        // Copy an element from the other CIB into the section of the same name.
         _ => {
             let Some(parent_tag) = cib.at(parent).map(|e| e.tag().to_owned()) else {
                 return;

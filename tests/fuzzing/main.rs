@@ -1,11 +1,11 @@
-//! The policy against CIBs that nobody wrote. One seed is one CIB; what must hold of every answer stands in `checks`, how
-//! an older implementation answers in `oracle`.
+//! Fuzzes the policy engine with generated CIBs, one per seed. `checks` has the properties that
+//! every result must satisfy, and `oracle` compares results with Pacemaker 2.1.
 //!
 //! ```text
 //! cargo test --test fuzzing                                  a few hundred seeds of each kind
-//! FUZZ_SEEDS=100000 cargo test --release --test fuzzing      many, on all processors
-//! FUZZ_FIRST=4711 FUZZ_SEEDS=1 cargo test --test fuzzing     one of them
-//! FUZZ_KEEP=DIR cargo test --test fuzzing                    failing CIBs, made small, as files in DIR
+//! FUZZ_SEEDS=100000 cargo test --release --test fuzzing      many seeds, on all CPUs
+//! FUZZ_FIRST=4711 FUZZ_SEEDS=1 cargo test --test fuzzing     one seed
+//! FUZZ_KEEP=DIR cargo test --test fuzzing                    write shrunk failing CIBs to DIR
 //! ```
 
 #![allow(
@@ -47,11 +47,12 @@ use systole::xml::{Element, write};
 use checks::Problem;
 use config::Flavour;
 
-/// How long the answer to one CIB, its repetition and what follows from it may take, even on a busy machine.
+/// Time limit for all checks of one CIB, including repeated and follow-up runs, even on a busy
+/// machine.
 const BOUND: Duration = Duration::from_secs(120);
-/// Tries that making a failing CIB small may cost, unless FUZZ_TRIES says otherwise.
+/// Maximum number of attempts to shrink a failing CIB, unless overridden by `FUZZ_TRIES`.
 const TRIES: u64 = 4000;
-/// Problems that are described; the rest is counted.
+/// Number of problems of each kind that are printed in full. The rest are only counted.
 const SHOWN: usize = 12;
 
 fn main() -> ExitCode {
@@ -86,7 +87,7 @@ fn main() -> ExitCode {
             )
         }));
     }
-    // Trials use all processors themselves.
+    // Each test already uses all CPUs.
     let arguments = Arguments {
         test_threads: Some(1),
         ..arguments
@@ -98,10 +99,12 @@ fn main() -> ExitCode {
     ended.exit_code()
 }
 
-/// What must hold. That a plan is never finished is only held against us when the other implementation finishes its own.
+/// Checks all properties. Failure to converge is reported only if Pacemaker converges on the same
+/// CIB.
 ///
-/// Gap: one in three or four thousand generated CIBs is such a plan, and fails a run that meets it: colocations pull both ways, two
-/// instances of a clone change places on one node, a status says things twice.
+/// Gap: one in three or four thousand generated CIBs is such a case and fails the run. Known
+/// causes: colocations that pull in both directions, two clone instances that swap places on one
+/// node, and duplicate status entries.
 fn hold(cib: &Element) -> Result<(), Problem> {
     let result = checks::hold(cib);
     let is_stuck = matches!(&result, Err(problem) if problem.kind.starts_with(checks::STUCK));
@@ -117,13 +120,13 @@ fn number(name: &str) -> Option<u64> {
     Some(number.unwrap_or_else(|_| panic!("{name}={text} is not a number")))
 }
 
-/// The seeds of this run.
+/// Returns the seeds for this run.
 fn seeds(default: u64) -> std::ops::Range<u64> {
     let first = number("FUZZ_FIRST").unwrap_or(1);
     first..first + number("FUZZ_SEEDS").unwrap_or(default)
 }
 
-/// The recorded cases, sorted.
+/// Returns the paths of the recorded cases, sorted.
 fn recorded() -> Option<Vec<PathBuf>> {
     let folder = fixtures::scheduler_cases()?;
     let entries = std::fs::read_dir(folder.join("xml")).expect("the folder of inputs");
@@ -137,7 +140,7 @@ fn recorded() -> Option<Vec<PathBuf>> {
 type Make = Arc<dyn Fn(u64) -> Element + Send + Sync>;
 type Check = fn(&Element) -> Result<(), Problem>;
 
-/// All seeds on all processors. One whose answer never comes is named, too.
+/// Runs all seeds on all CPUs. A seed that hangs is also reported.
 fn run(
     name: &'static str,
     seeds: std::ops::Range<u64>,
@@ -165,7 +168,7 @@ fn run(
                 let cib = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| make(seed)));
                 let result = match cib {
                     Ok(cib) => check(&cib).map_err(|problem| (Some(cib), problem)),
-                    // A CIB may come about by planning.
+                    // Generating a CIB may run the policy engine, which can panic.
                     Err(_) => Err((
                         None,
                         Problem {
@@ -194,7 +197,7 @@ fn run(
                 let open = current.lock().expect("nothing panics here");
                 let seeds: Vec<&u64> = open.values().collect();
                 let mut text = format!("{name}: no end of one of the seeds {seeds:?}");
-                // What the others came to counts all the same.
+                // Also report the failures of the other seeds.
                 if !failed.is_empty() {
                     text = format!("{text}\n{}", report(name, failed, check));
                 }

@@ -1,4 +1,4 @@
-//! How another implementation answers: the `crm_simulate` of Pacemaker 2.1, where it is installed.
+//! Differential testing against the `crm_simulate` of Pacemaker 2.1, if it is installed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -14,15 +14,15 @@ use crate::generate::input;
 
 const PROGRAM: &str = "/usr/sbin/crm_simulate";
 
-/// As for our own plans.
+/// Maximum number of transitions, the same as in `checks`.
 const ROUNDS: usize = 8;
 
-/// Whether there is somebody to ask.
+/// Whether Pacemaker's `crm_simulate` is installed.
 pub(crate) fn present() -> bool {
     Path::new(PROGRAM).exists()
 }
 
-/// Whether the other implementation gets stuck on this CIB, too: None when it does not read it.
+/// Whether Pacemaker also fails to converge on this CIB, or `None` if it rejects the CIB.
 pub(crate) fn stuck(cib: &Element) -> Option<bool> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let file = |name: &str| folder.path().join(name);
@@ -63,7 +63,7 @@ pub(crate) fn stuck(cib: &Element) -> Option<bool> {
     Some(true)
 }
 
-/// Both say the same, or it is known why not.
+/// Checks that both implementations agree, or that the difference has a known explanation.
 pub(crate) fn agree(cib: &Element) -> Result<(), Problem> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let file = folder.path().join("cib.xml");
@@ -74,7 +74,8 @@ pub(crate) fn agree(cib: &Element) -> Result<(), Problem> {
                 .args(words)
                 .output()
                 .expect("crm_simulate can be run");
-            // It refuses what is not valid in its schema; there is nothing to compare then.
+            // Pacemaker rejects a CIB that is invalid in its schema, which leaves nothing to
+            // compare.
             let text = String::from_utf8_lossy(&output.stdout).into_owned();
             output.status.success().then_some(text)
         },
@@ -115,7 +116,7 @@ pub(crate) fn agree(cib: &Element) -> Result<(), Problem> {
     }
 }
 
-/// Whether two answers are the same; the first difference if not.
+/// Compares two results and returns the first difference as an error.
 fn compare(theirs: &Answer, ours: &Answer) -> Result<(), Problem> {
     same("summary", &theirs.summary, &ours.summary)
         .and_then(|()| same("scores", &theirs.scores, &ours.scores))
@@ -129,7 +130,7 @@ fn count(what: &str) {
     *counts.entry(what.to_owned()).or_default() += 1;
 }
 
-/// How many agreed, and how many did not for which reasons.
+/// Returns how many cases agreed, and how many differed for each known reason.
 pub(crate) fn counts() -> Vec<String> {
     let counts = COUNTS.lock().expect("nothing panics here");
     counts
@@ -148,7 +149,8 @@ fn same(kind: &str, want: &[String], got: &[String]) -> Result<(), Problem> {
         errors: String::new(),
     };
     let text = difference.to_string();
-    // Making it small must not lead to another difference.
+    // Put the shape of the difference in the kind, so that shrinking cannot drift to a different
+    // one.
     let shape: BTreeSet<String> = text.lines().map(shape).collect();
     let shape: Vec<String> = shape.into_iter().take(3).collect();
     Err(Problem {
@@ -157,7 +159,7 @@ fn same(kind: &str, want: &[String], got: &[String]) -> Result<(), Problem> {
     })
 }
 
-/// What a line is about, without names.
+/// Reduces a diff line to its shape, without resource and node names.
 fn shape(line: &str) -> String {
     let (sign, rest) = line.split_at_checked(1).unwrap_or((line, ""));
     let words: Vec<&str> = rest.split_whitespace().collect();
@@ -168,14 +170,15 @@ fn shape(line: &str) -> String {
     }
 }
 
-/// Scores of instances are printed for each tentative assignment, and 3.0 undoes those. (rules/placement §13.4 4c, §22)
+/// Whether a score line is for a clone instance. These are printed for each tentative assignment,
+/// which 3.0 reverts. (rules/placement §13.4 4c, §22)
 fn of_an_instance(line: &str) -> bool {
     line.split_whitespace()
         .next()
         .is_some_and(|id| id.contains(':'))
 }
 
-/// Two runs: the older program leaves headings out when it shows scores.
+/// Collects a result in two runs, because Pacemaker 2.1 omits the headings when it prints scores.
 fn answer(
     run: &dyn Fn(&[OsString]) -> Option<String>,
     input: &Path,
@@ -193,7 +196,7 @@ fn answer(
         .skip_while(|line| !line.starts_with("Transition Summary"))
         .skip(1)
         .take_while(|line| !line.trim().is_empty());
-    // Where removed resources stand in the list is not compared.
+    // Sort, because the position of removed resources in the list is not compared.
     let mut summary: Vec<String> = summary
         .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
         .collect();

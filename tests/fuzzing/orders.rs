@@ -1,26 +1,27 @@
-//! Whether the orders of a configuration contradict each other: then nobody can follow them to the end.
+//! Detects contradictory ordering constraints, with which no transition can complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use systole::xml::Element;
 
-/// An action of an outermost resource.
+/// An action of a top-level resource.
 type Step<'a> = (&'a str, &'a str);
 
-/// What comes after what.
+/// Ordering graph between the actions of top-level resources.
 #[derive(Default)]
 struct Orders<'a> {
     top: BTreeMap<&'a str, &'a str>,
     follows: BTreeMap<Step<'a>, BTreeSet<Step<'a>>>,
 }
 
-/// True when following "first, then" from some action of an outermost resource leads back to it.
+/// Whether the ordering constraints form a cycle between actions of top-level resources.
 pub(crate) fn contradictory(cib: &Element) -> bool {
     Orders::of(cib).is_some_and(|orders| orders.has_circle())
 }
 
-/// The same, when everything may run inside of a guest: what does, ends before its host and begins after it. And what may never
-/// be together leaves before the other comes; to be promoted is a way to leave, too.
+/// Like `contradictory`, with implied orderings added. Any resource may run in a guest, so it stops
+/// before the guest and starts after it. Of two anti-colocated resources, one leaves before the
+/// other arrives; promotion counts as leaving the unpromoted role.
 pub(crate) fn contradictory_in_places(cib: &Element) -> bool {
     Orders::of(cib).is_some_and(|mut orders| {
         orders.add_guests(cib);
@@ -29,7 +30,7 @@ pub(crate) fn contradictory_in_places(cib: &Element) -> bool {
     })
 }
 
-/// What undoes an action.
+/// Returns the action that reverses `action`.
 fn inverse(action: &str) -> &'static str {
     match action {
         "stop" => "start",
@@ -51,7 +52,7 @@ impl<'a> Orders<'a> {
             }
         }
         let tops: BTreeSet<&str> = orders.top.values().copied().collect();
-        // A resource that is started again is stopped before.
+        // Implicit orderings within a resource, such as stop before start on a restart.
         for top in tops {
             for (first, then) in [
                 ("demote", "stop"),
@@ -100,7 +101,7 @@ impl<'a> Orders<'a> {
         }
     }
 
-    /// `first` and `then` by the ids that are written.
+    /// Adds an ordering. `first` and `then` use the IDs as written in the constraint.
     fn add(&mut self, first: Step<'a>, then: Step<'a>) {
         if let (Some(one), Some(two)) = (self.top.get(first.0), self.top.get(then.0)) {
             let after = self.follows.entry((one, first.1)).or_default();

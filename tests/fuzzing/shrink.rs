@@ -1,11 +1,11 @@
-//! Less of a CIB that still shows the same: elements go, then attributes, until nothing more can.
+//! Shrinks a failing CIB by removing elements and then attributes for as long as it still fails.
 
 use systole::cib::{Cib, schema};
 use systole::xml::Element;
 
 use crate::generate::places;
 
-/// The smallest CIB that is found for which `still` holds, within so many tries.
+/// Returns the smallest CIB found within `tries` attempts for which `still` holds.
 pub(crate) fn shrink(
     cib: &Element,
     tries: u64,
@@ -26,13 +26,14 @@ pub(crate) fn shrink(
     }
 }
 
-/// What the schema has against it: making it small must not make it worse.
+/// Returns the number of schema violations, which shrinking must not increase.
 fn faults(cib: &Element) -> usize {
     schema::check(&Cib::new(cib.clone())).len()
 }
 
 fn elements(best: &mut Element, left: &mut u64, still: &mut dyn FnMut(&Element) -> bool) {
-    // From the back, so that the places before stay where they are.
+    // Try outer elements first. Paths are recomputed after each removal, because it shifts later
+    // siblings.
     let mut all = places(best);
     all.sort_by_key(|at| at.len());
     let mut index = 0;
@@ -55,7 +56,7 @@ fn elements(best: &mut Element, left: &mut u64, still: &mut dyn FnMut(&Element) 
     }
 }
 
-/// Without these nothing is read at all.
+/// Attributes that are never removed, because the CIB cannot be read without them.
 const KEPT: [&str; 15] = [
     "operation",
     "rc-code",

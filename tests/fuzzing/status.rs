@@ -1,14 +1,15 @@
-//! A status section for a configuration: nodes in every state, and histories as they come about, and some that don't.
+//! Generates a status section for a configuration: nodes in every state, with both realistic and
+//! impossible operation histories.
 
 use systole::xml::Element;
 
 use crate::config::{Flavour, Primitive, World};
 use crate::dice::Dice;
 
-/// When all of this happens.
+/// The current time in all generated CIBs.
 pub(crate) const NOW_S: i64 = 1_717_600_000;
 
-/// One recorded operation in the making.
+/// An operation to record in the history.
 #[derive(Debug, Clone)]
 struct Op {
     task: &'static str,
@@ -16,7 +17,7 @@ struct Op {
     rc: i32,
     status: i32,
     expected: i32,
-    /// For migrations: where from and where to.
+    /// Source and target node of a migration.
     between: Option<(String, String)>,
 }
 
@@ -49,7 +50,7 @@ impl Op {
     }
 }
 
-/// The whole section.
+/// Generates the status section.
 pub(crate) fn status(dice: &mut Dice, world: &World) -> Element {
     let mut status = Element::new("status");
     for (name, id) in &world.nodes {
@@ -153,7 +154,7 @@ fn node(dice: &mut Dice, world: &World, name: &str, id: &str) -> Element {
     state
 }
 
-/// Under which names a node knows a primitive: the entry's, and that of fail counts.
+/// Returns a primitive's names on a node: that of the history entry and that of the fail count.
 fn entry_ids(dice: &mut Dice, primitive: &Primitive) -> Vec<(String, String)> {
     let id = &primitive.id;
     match primitive.instances {
@@ -167,7 +168,7 @@ fn entry_ids(dice: &mut Dice, primitive: &Primitive) -> Vec<(String, String)> {
     }
 }
 
-/// What happened to a primitive on a node, oldest first.
+/// Generates the operation history of a primitive on a node, oldest first.
 fn history(dice: &mut Dice, world: &World, primitive: &Primitive, node: &str) -> Vec<Op> {
     let mut ops = vec![Op::done("monitor", 7)];
     let started = |dice: &mut Dice, ops: &mut Vec<Op>| {
@@ -284,7 +285,7 @@ fn entry(id: &str, class: &str, kind: &str, node: &str, ops: &[Op]) -> Element {
             (_, 0) => format!("{id}_last_0"),
             _ => key.clone(),
         };
-        // The daemons keep one entry of a name; the newest one wins.
+        // Like the daemons, keep only the newest entry with a given ID.
         entry.retain_children(|row| row.id() != Some(&row_id));
         let transition = format!(
             "{}:{}:{}:00000000-0000-0000-0000-000000000000",

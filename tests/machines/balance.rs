@@ -1,4 +1,5 @@
-//! Virtual servers beside Debian's keepalived: `balance/compare.py` has the failures and says what differs.
+//! Compares virtual servers with Debian's keepalived. `balance/compare.py` injects the failures and
+//! reports the differences.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,7 +17,7 @@ pub(crate) fn as_keepalived_does() {
     println!("{said}");
 }
 
-/// The program as users get it where there are packages, else this build.
+/// Returns the packaged binary if packages are available, otherwise this build.
 fn program(dir: &Path) -> PathBuf {
     let program = dir.join("systole");
     let mut command = if std::env::var_os("SYSTOLE_PACKAGES").is_some() {

@@ -1,4 +1,4 @@
-//! Three machines that became a cluster by the letter of the guide.
+//! A cluster of three VMs, set up with the exact commands from the guide.
 
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use super::lab::{LONG, Lab};
 
-/// The page that a new user reads first.
+/// The getting-started guide.
 const PAGE: &str = include_str!("../../docs/first-cluster.md");
 
 pub(crate) const HOSTS: [&str; 3] = ["host1", "host2", "host3"];
-/// The address in the guide.
+/// The virtual IP used in the guide.
 pub(crate) const ADDRESS: &str = "192.0.2.100";
 
 /// The stop timeout of the database. Without fencing, its recovery waits this long after the lease.
@@ -48,13 +48,13 @@ impl Cluster {
         cluster
     }
 
-    /// As the guide says.
+    /// Installs the package as described in the guide.
     pub(crate) fn install(&self, host: &str) {
         self.copy(host, &self.package, "/root");
         install(self, host, &block(PAGE, "On every machine"));
     }
 
-    /// The machine that runs a resource, as one that is up says; waits until there is one.
+    /// Waits until `asked` reports the resource running, and returns its host.
     pub(crate) fn host_of(&self, rsc: &str, asked: &str) -> String {
         let line = format!(
             "crm_resource --locate -r {rsc} | grep -o 'running on: host[0-9]' | grep -o 'host.'"
@@ -69,7 +69,7 @@ impl Cluster {
         self.until_within(asked, &line, LONG + 2 * STOP_TIMEOUT);
     }
 
-    /// Waits until all machines are members that are there, and nothing is left to do.
+    /// Waits until all nodes are online and no actions are pending.
     pub(crate) fn settle(&self) {
         for host in HOSTS {
             self.until(host, "test $(crm_mon -1 | grep -c 'Online: \\[ host1 host2 host3 \\]') = 1 && crm cluster wait");
@@ -77,7 +77,8 @@ impl Cluster {
     }
 }
 
-/// Installs a package that lies in `/root`. The emulated machines are as slow as sites are far apart.
+/// Installs the package in `/root`. Selects the `wan` timing profile, because emulated machines are
+/// slow.
 pub(crate) fn install(lab: &Lab, host: &str, lines: &[String]) {
     for line in lines {
         lab.run(host, &format!("cd /root; {line}"));
@@ -86,7 +87,7 @@ pub(crate) fn install(lab: &Lab, host: &str, lines: &[String]) {
     lab.run(host, slow);
 }
 
-/// Makes one cluster of machines that have the package.
+/// Bootstraps a cluster on machines that have the package installed.
 pub(crate) fn found(lab: &Lab) {
     let mut token = String::new();
     for line in block(PAGE, "On the first machine") {
@@ -97,7 +98,7 @@ pub(crate) fn found(lab: &Lab) {
     }
     for host in &HOSTS[1..] {
         for line in block(PAGE, "On each further machine") {
-            // The guide shows a token that somebody else was given.
+            // Replace the guide's example token with the real one.
             let shown = line.split_whitespace().last().expect("a command has words");
             lab.run(host, &line.replace(shown, &token));
         }
@@ -150,7 +151,8 @@ pub(crate) fn package() -> PathBuf {
     found.unwrap_or_else(|| panic!("no systole_*.deb in {}", dir.display()))
 }
 
-/// The commands that a page wants typed after these words, without what it says about them.
+/// Returns the commands of the first shell block after the text `after` in a page, without
+/// comments.
 pub(crate) fn block(page: &str, after: &str) -> Vec<String> {
     let (_, text) = page
         .split_once(after)

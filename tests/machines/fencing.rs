@@ -1,4 +1,4 @@
-//! Machines that are ended from outside: by their watchdog card, and by an order on a disk that all see.
+//! Fencing of VMs by a hardware watchdog and by a poison pill on a shared disk (SBD).
 
 use super::Test;
 use super::cluster::{Cluster, HOSTS};
@@ -14,10 +14,11 @@ pub(crate) const TESTS: &[Test] = &[
     ),
 ];
 
-/// In emulated machines everything is late, and nobody may be reset for that.
+/// Watchdog timeout, long enough that slow emulation does not cause a reset.
 const WATCHDOG_S: u32 = 30;
 
-/// Each machine gets its watchdog card and the disk, as the guide's page says, one after the other.
+/// Configures the watchdog and the shared disk on one machine after another, as described in the
+/// guide.
 fn protect(cluster: &Cluster) {
     database(cluster);
     if cluster
@@ -46,7 +47,7 @@ fn frozen(cluster: &Cluster) {
     protect(cluster);
     let host = cluster.host_of("db", HOSTS[0]);
     let boot = cluster.run(&host, "cat /proc/sys/kernel/random/boot_id");
-    // Nothing else gets the processor any more: no daemon, no guard, no shell.
+    // Starve everything else of CPU: the daemon, the guard and the shell.
     cluster.run(
         &host,
         "sysctl -q kernel.sched_rt_runtime_us=-1; (sleep 5; exec chrt -f 99 sh -c 'while :; do :; done') >/dev/null 2>&1 &",
@@ -59,7 +60,7 @@ fn frozen(cluster: &Cluster) {
     runs_once(cluster);
 }
 
-/// It is well, and systemd would start its daemon again at once.
+/// Fences a healthy machine, on which systemd would restart the daemon immediately.
 fn told(cluster: &Cluster) {
     protect(cluster);
     cluster.run(

@@ -1,4 +1,4 @@
-//! The machines: what a test may do to them. `lab/vmlab` does it.
+//! Operations on the test VMs, implemented by `lab/vmlab`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 use super::cluster::HOSTS;
 
-/// Emulated machines compute many times slower than real ones, and slower still beside compilers.
+/// Default timeout. Emulated machines are many times slower than real ones, especially while
+/// compilers are running.
 pub(crate) const LONG: Duration = Duration::from_secs(240);
 
-/// What the machines have besides Debian's essential packages.
+/// Packages installed in addition to Debian's essential ones.
 const PACKAGES: &str = "apt postgresql";
 
 pub(crate) struct Lab {
@@ -19,19 +20,19 @@ pub(crate) struct Lab {
 }
 
 impl Lab {
-    /// Three machines that know nothing of a cluster, and have these packages, too.
+    /// Starts three VMs without a cluster, with these additional packages.
     pub(crate) fn start(name: &'static str, packages: &str) -> Self {
         Self::start_some(name, packages, 3)
     }
 
-    /// As many of them.
+    /// Like `start`, with `count` VMs.
     pub(crate) fn start_some(name: &'static str, packages: &str, count: usize) -> Self {
         let lab = Self {
             script: Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/machines/lab/vmlab"),
             name,
             packages: format!("{PACKAGES} {packages}").trim().to_owned(),
         };
-        // What a test left behind that was ended from outside.
+        // Stop any VMs left over from an aborted test.
         lab.call(&["stop"]);
         let started = lab.call(&["start", &count.to_string()]);
         assert!(started.status.success(), "{}", text(&started));
@@ -53,19 +54,21 @@ impl Lab {
             .expect("the laboratory's program starts")
     }
 
-    /// Cut, boot, reset, pause, resume, plug or unplug machines.
+    /// Cuts power to, boots, resets, pauses, resumes, plugs in or unplugs machines.
     pub(crate) fn power(&self, verb: &str, hosts: &[&str]) {
         let done = self.call(&[&[verb], hosts].concat());
         assert!(done.status.success(), "{verb} {hosts:?}: {}", text(&done));
     }
 
-    /// What a line of bash prints on a machine, be it errors or not, and whether it succeeded.
+    /// Runs a bash command on a machine. Returns whether it succeeded, and its output including
+    /// standard error.
     pub(crate) fn tried(&self, host: &str, line: &str) -> (bool, String) {
         self.tried_for(host, line, LONG)
     }
 
     fn tried_for(&self, host: &str, line: &str, limit: Duration) -> (bool, String) {
-        // Pacemaker's tools come with a package of their own; agents find them here.
+        // The Pacemaker-compatible tools are in a separate package; agents find them in this
+        // directory.
         let line = format!("PATH=$PATH:/var/lib/systole/tools; {line}");
         let mut command = self.command(&["run", host, &line]);
         command.env("VMLAB_SECONDS", limit.as_secs().to_string());
@@ -73,7 +76,7 @@ impl Lab {
         (done.status.success(), text(&done))
     }
 
-    /// The same where it has to succeed.
+    /// Like `tried`, but panics if the command fails.
     pub(crate) fn run(&self, host: &str, line: &str) -> String {
         let (fine, said) = self.tried(host, line);
         assert!(fine, "{host}: {line}\n{said}\n{}", self.console(host));
@@ -86,16 +89,16 @@ impl Lab {
         assert!(done.status.success(), "{}", text(&done));
     }
 
-    /// Waits until a line succeeds on a machine, whatever happens to it meanwhile.
+    /// Retries a command on a machine until it succeeds, even across reboots.
     pub(crate) fn until(&self, host: &str, line: &str) -> String {
         self.until_within(host, line, LONG)
     }
 
-    /// The same with another time limit.
+    /// Like `until`, with a custom time limit.
     pub(crate) fn until_within(&self, host: &str, line: &str, limit: Duration) -> String {
         let began = Instant::now();
         loop {
-            // A machine that is just going down never answers.
+            // Use a short timeout, because a machine that is going down never responds.
             let (fine, said) = self.tried_for(host, line, LONG / 8);
             if fine {
                 return said.trim().to_owned();
@@ -109,13 +112,14 @@ impl Lab {
         }
     }
 
-    /// A client in the machines' network that is none of them.
+    /// Runs a command as an external client on the machines' network.
     pub(crate) fn client(&self, words: &[&str]) -> (bool, String) {
         let done = self.call(&[&["client"], words].concat());
         (done.status.success(), text(&done))
     }
 
-    /// A program of this machine that drives the laboratory itself: whether it succeeded, and what it said.
+    /// Runs a local program that controls the VMs itself. Returns whether it succeeded, and its
+    /// output.
     pub(crate) fn driven_by(&self, program: &Path, argument: &Path) -> (bool, String) {
         let done = Command::new(program)
             .arg(argument)
@@ -125,7 +129,7 @@ impl Lab {
         (done.status.success(), text(&done))
     }
 
-    /// A client that asks an address all the time.
+    /// Starts a client that continuously pings an address.
     pub(crate) fn ping(&self, address: &str) -> Ping {
         let words = [
             "client", "ping", "-D", "-O", "-i", "0.2", "-W", "1", address,
@@ -134,7 +138,8 @@ impl Lab {
         Ping(child.expect("ping starts"))
     }
 
-    /// The last that a machine said, and then the others: why something does not happen is often known elsewhere.
+    /// Returns the console tail of `host` and then of the other machines, where the cause is often
+    /// logged.
     fn console(&self, host: &str) -> String {
         let others = HOSTS.into_iter().filter(|other| *other != host);
         let last = |host: &str| {
@@ -157,7 +162,7 @@ impl Drop for Lab {
 pub(crate) struct Ping(Child);
 
 impl Ping {
-    /// How many questions in a row had no answer, at most.
+    /// Stops pinging and returns the longest run of unanswered pings.
     pub(crate) fn longest_silence(mut self) -> usize {
         let pid = self.0.id().to_string();
         Command::new("kill")
@@ -183,7 +188,7 @@ impl Ping {
 }
 
 impl Drop for Ping {
-    /// A test that failed does not ask for the result, and it would ping for ever.
+    /// Kills the ping process, which would otherwise run forever after a failed test.
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();

@@ -1,4 +1,4 @@
-//! What takes longer, or happens less often.
+//! Slow tests and rare failures.
 
 use super::Test;
 use super::cluster::{ADDRESS, Cluster, HOSTS};
@@ -13,7 +13,7 @@ pub(crate) const TESTS: &[Test] = &[
     ("a_machine_that_ran_out_of_memory_comes_back", memory_full),
 ];
 
-/// The database and its address run on one machine, and nowhere else.
+/// Asserts that the database and its address run on exactly one machine.
 pub(crate) fn runs_once(cluster: &Cluster) {
     let host = cluster.host_of("db", HOSTS[0]);
     for other in HOSTS {
@@ -65,7 +65,7 @@ fn cable(cluster: &Cluster) {
     let other = HOSTS.iter().find(|other| **other != host).unwrap();
     cluster.power("unplug", &[&host]);
     cluster.await_takeover(&host, other);
-    // Nobody else may have it before it is gone here.
+    // The address must be gone here before any other machine has it.
     cluster.run(
         &host,
         &format!("! ip -4 address | grep -q 'inet {ADDRESS}/'"),
@@ -88,8 +88,9 @@ fn disk_full(cluster: &Cluster) {
 fn memory_full(cluster: &Cluster) {
     database(cluster);
     let host = cluster.host_of("db", HOSTS[0]);
-    // It belongs to the cluster's unit, as what agents start does: its death must not be the unit's. A machine that has no
-    // memory left for a minute may well be lost, and comes back.
+    // The memory hog runs in the cluster's unit, like processes started by agents, and its OOM kill
+    // must not stop the unit. A machine that is out of memory for a minute may be declared lost,
+    // and then rejoins.
     let glutton = "for group in /sys/fs/cgroup/system.slice/systole.service/*/cgroup.procs; do echo $$ > $group && break; done; exec perl -e '$x .= \"x\" x 1e7 while 1'";
     cluster.run(
         &host,

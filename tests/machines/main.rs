@@ -1,9 +1,11 @@
-//! Real machines: Debian with systemd, a disk and a watchdog card, emulated. They install the package, found a cluster by the
-//! letter of the guide, and then what happens to machines happens to them. What counts is what happens, not how fast.
+//! Tests on emulated VMs that run Debian with systemd, a disk and a watchdog. The VMs install the
+//! package, bootstrap a cluster exactly as in the guide, and then go through real machine failures.
+//! The tests check behaviour, not timing.
 //!
-//! The short set runs by default, all of it with `SYSTOLE_MACHINES=all`. `SYSTOLE_PACKAGES` names a folder with release
-//! packages. Without it CI builds them; elsewhere this debug build is packaged, and tests for which it is too slow are ignored.
-//! Skipped aloud where machines can't be emulated.
+//! The short set runs by default, and the full set with `SYSTOLE_MACHINES=all`. `SYSTOLE_PACKAGES`
+//! names a directory with release packages. Without it, CI builds them; elsewhere this debug build
+//! is packaged, and the tests for which it is too slow are ignored. The tests are reported as
+//! skipped where VMs cannot be emulated.
 
 #![allow(
     clippy::print_stdout,
@@ -33,7 +35,7 @@ mod takeover;
 
 use cluster::Cluster;
 
-/// A test gets a cluster in which all is well, and leaves it so.
+/// A test, which receives a healthy cluster and must leave it healthy.
 type Test = (&'static str, fn(&Cluster));
 
 /// Tests that reinstall the package under a running daemon. An emulated debug build restarts too slowly for its lease.
@@ -44,7 +46,7 @@ const NEED_RELEASE: [&str; 3] = [
 ];
 const WITH_RELEASE: &str = "src/packages/build --only deb && SYSTOLE_PACKAGES=target/packages cargo test --test virtual_machines";
 
-/// One cluster for all: a machine takes half a minute to boot.
+/// The cluster is shared by all tests, because a VM takes half a minute to boot.
 static CLUSTER: Mutex<Option<Cluster>> = Mutex::new(None);
 
 fn main() -> ExitCode {
@@ -57,7 +59,7 @@ fn main() -> ExitCode {
     let all = std::env::var("SYSTOLE_MACHINES").is_ok_and(|set| set == "all");
     let more = [long::TESTS, fencing::TESTS, takeover::TESTS];
     let more = more.into_iter().flatten().filter(|_| all);
-    // They have machines of their own, and come first, before the others have theirs.
+    // These tests use their own VMs and run first, before the shared ones are started.
     let pacemaker = Trial::test("services_go_on_from_pacemaker_to_systole_and_back", || {
         takeover::pacemaker_and_back();
         Ok(())

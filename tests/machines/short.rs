@@ -1,4 +1,4 @@
-//! What happens to every machine sooner or later.
+//! Routine machine events: installation, power cut, reboot, upgrade and package removal.
 
 use super::Test;
 use super::cluster::{ADDRESS, Cluster, HOSTS, STOP_TIMEOUT};
@@ -17,7 +17,7 @@ pub(crate) const TESTS: &[Test] = &[
     ("a_package_leaves_data_and_takes_them_when_purged", remove),
 ];
 
-/// A database that systemd runs, behind the address.
+/// Configures a systemd-managed database behind the virtual IP.
 pub(crate) fn database(cluster: &Cluster) {
     if cluster.tried(HOSTS[0], "crm configure show pg").0 {
         return;
@@ -29,7 +29,7 @@ pub(crate) fn database(cluster: &Cluster) {
 }
 
 fn answers(cluster: &Cluster, host: &str) {
-    // A machine that has just been told to start it counts as the one that runs it.
+    // Retry, because a resource is reported on a machine as soon as its start is requested.
     cluster.until(
         host,
         "su - postgres -c 'psql -qAtc \"select 42\"' | grep -qx 42",
@@ -68,7 +68,7 @@ fn reboot(cluster: &Cluster) {
     let before = cluster.run(&host, "cat /proc/sys/kernel/random/boot_id");
     let ping = cluster.ping(ADDRESS);
     cluster.run(&host, "systemctl reboot --no-block");
-    // It has left in good order, so nothing had to be proven, and nothing failed.
+    // The node shut down gracefully, so its loss needs no proof and no operation fails.
     cluster.await_takeover(&host, other);
     cluster.until(
         &host,
@@ -111,9 +111,9 @@ fn remove(cluster: &Cluster) {
         host,
         "test -s /var/lib/systole/node.toml && test ! -e /usr/sbin/crm",
     );
-    // The guard ends by itself as soon as it has heard that the daemon leaves.
+    // The guard exits by itself once it learns that the daemon is shutting down.
     cluster.until(host, "! pgrep -x systole");
-    // What was removed can be installed again, and is the same node.
+    // After reinstalling the removed package, the machine is the same node.
     cluster.run(
         host,
         "dpkg -i /root/systole_*.deb && systemctl start systole",

@@ -1,4 +1,5 @@
-//! Machines that are no strangers to clusters: Systole takes over from Pacemaker, from its own first release, and gives back.
+//! Migration of existing clusters: from Pacemaker to Systole and back, and from Systole's first
+//! release.
 
 use super::Test;
 use super::cluster::{ADDRESS, Cluster, HOSTS, block, found, install, package};
@@ -16,10 +17,11 @@ const PAGE: &str = include_str!("../../docs/pacemaker.md");
 /// The only release that was installed without a package.
 const FIRST_RELEASE: &str = "d1bc13c";
 
-/// What runs, and must not notice anything.
+/// Prints the PID of the database, which must not be restarted.
 const DATABASE: &str = "systemctl show -p MainPID --value postgresql@15-main";
 
-/// All machines forget that they were a cluster, and become one as the first release's README has it.
+/// Wipes the cluster on all machines and sets it up as in the first release's README, then installs
+/// the package over it.
 fn by_hand(cluster: &Cluster) {
     let Some(release) = released()
         .into_iter()
@@ -83,7 +85,8 @@ fn by_hand(cluster: &Cluster) {
     );
 }
 
-/// By the letter of its page, with a cluster of Debian's Pacemaker.
+/// Migrates a cluster of Debian's Pacemaker and back, with the exact commands from the migration
+/// guide.
 pub(crate) fn pacemaker_and_back() {
     let lab = Lab::start(
         "pacemaker",

@@ -1,4 +1,5 @@
-//! Virtual servers with real web servers behind them: clients connect to the director, which is a host of its own.
+//! Virtual servers in front of real web servers. Clients connect to the director, which is a
+//! separate host.
 //!
 //! ```text
 //!   client 10.79.0.250 ---- 10.79.0.100 host1 10.77.0.1 ---- host2, host3 (nginx)
@@ -53,12 +54,12 @@ pub(crate) fn shell(lab: &Lab, host: &str, line: &str) -> String {
     output.out
 }
 
-/// The agent on the director. What it tells the cluster is written to a file.
+/// Runs the agent on the director. Its attribute updates are written to a file.
 pub(crate) fn agent(lab: &Lab, name: &str, action: &str, config: &str) -> Output {
     agent_with(lab, name, action, config, &[])
 }
 
-/// The same with more parameters, or others.
+/// Like `agent`, with additional or overridden parameters.
 pub(crate) fn agent_with(
     lab: &Lab,
     name: &str,
@@ -107,7 +108,8 @@ pub(crate) fn nginx(lab: &Lab, host: &str) -> Job {
         .unwrap()
 }
 
-/// A laboratory with a director and two web servers; none where something is missing.
+/// Builds a lab with a director and two web servers, or returns `None` if a required program is
+/// missing.
 fn directed() -> Option<(Lab, Job, Job)> {
     for program in ["/usr/sbin/nginx", "/usr/sbin/nft", "/usr/bin/curl"] {
         if !std::path::Path::new(program).exists() {
@@ -131,7 +133,7 @@ fn directed() -> Option<(Lab, Job, Job)> {
     Some((lab, second, third))
 }
 
-/// Who answers a client's requests, one after the other.
+/// Sends sequential requests from the client and returns the server that answered each.
 fn answers(lab: &Lab, count: usize) -> Vec<String> {
     let line = format!(
         "for i in $(seq {count}); do curl -s --max-time 1 http://10.79.0.100/ || printf nobody; echo; done"
@@ -142,7 +144,7 @@ fn answers(lab: &Lab, count: usize) -> Vec<String> {
     said.out.lines().map(str::to_owned).collect()
 }
 
-/// How long it takes until just these answer.
+/// Waits until exactly these servers answer, and returns the elapsed time.
 fn until(lab: &Lab, expected: &[&str]) -> Duration {
     let begin = Instant::now();
     loop {
@@ -194,7 +196,7 @@ fn servers_go_and_come_back() {
         "{told}"
     );
 
-    // New words, without a gap.
+    // Reload a new configuration without an interruption.
     let alone = WEB.replace(
         "real_server 10.77.0.2 80 {",
         "real_server 10.77.0.2 80 { weight 0;",
@@ -214,7 +216,7 @@ fn servers_go_and_come_back() {
         broken.err
     );
 
-    // It can be stopped with broken words, too.
+    // Stop also works with an invalid configuration.
     assert_eq!(agent(&lab, "web", "stop", "what?").code, 0);
     done(&lab, "stop");
     assert_eq!(agent(&lab, "web", "monitor", WEB).code, 7);
@@ -250,13 +252,13 @@ fn connections_outlive_the_process() {
         assert_eq!(noticed.code, 190, "{noticed:?}");
         until(&lab, &["host2", "host3"]);
     }
-    // Dead when it is stopped: what it left goes, too.
+    // If the process is dead at stop, its table is still removed.
     shell(&lab, "host1", &format!("kill -KILL $(cat {PROCESS})"));
     done(&lab, "stop");
     assert!(!shell(&lab, "host1", "nft list tables").contains("systole_lb_web"));
 }
 
-/// `nft` of the director fails to delete a table, or takes its time.
+/// The director's `nft` fails to delete a table, or is slow to do so.
 fn stopped_is_what_has_no_table_any_more() {
     let Some((lab, _second, _third)) = directed() else {
         return;
@@ -284,7 +286,7 @@ fn stopped_is_what_has_no_table_any_more() {
         }
         assert!(has_table());
     }
-    // The next process knows it, too, whatever its parameters are by now.
+    // The next process also knows about the table, whatever its parameters are.
     shell(&lab, "host1", &format!("kill -KILL $(cat {PROCESS})"));
     assert_eq!(agent("stop").code, 1);
 
@@ -319,7 +321,7 @@ fn a_namespace_that_was_made_anew_is_served() {
     assert!(tables().contains("systole_lb_web"));
     shell(&lab, "host1", &format!("ip netns delete front && {make}"));
     assert!(!tables().contains("systole_lb_web"));
-    // 190: it runs, and something was amiss.
+    // 190: running, but degraded.
     assert_eq!(act("monitor"), 190);
     assert!(tables().contains("systole_lb_web"));
     assert_eq!(act("monitor"), 0);
@@ -327,7 +329,8 @@ fn a_namespace_that_was_made_anew_is_served() {
     assert!(!tables().contains("systole_lb_web"));
 }
 
-/// A server that takes packets and never answers, with 200 checks of its own, keeps nobody from hearing of another one in time.
+/// 200 checks against a server that drops all packets must not delay the detection of another
+/// server's failure.
 fn hundreds_of_checks_are_in_time() {
     let Some((lab, second, _third)) = directed() else {
         return;
@@ -337,7 +340,7 @@ fn hundreds_of_checks_are_in_time() {
         "host3",
         "nft add table ip t && nft add chain ip t c '{ type filter hook input priority 0; }' && nft add rule ip t c tcp dport 81 drop",
     );
-    // Checks are equal, and asked once, unless their words differ.
+    // Vary the timeouts, because identical checks are deduplicated.
     let checks = |seconds: u32| -> String {
         (0..200)
             .map(|n| format!("TCP_CHECK {{ connect_timeout {seconds}.{n:03} }}; "))
@@ -368,7 +371,8 @@ fn hundreds_of_checks_are_in_time() {
     assert_eq!(agent(&lab, "web", "stop", &config).code, 0);
 }
 
-/// The cluster of the manual: the address goes where the servers are seen, and the daemon may begin anew.
+/// The cluster from the manual: the address moves to a node that can reach the servers, and the
+/// checker survives a daemon restart.
 fn the_address_is_where_servers_are_seen() {
     let lab = lab(3);
     let cluster = Cluster::found(&lab, None).unwrap();

@@ -1,8 +1,9 @@
-//! A bundle on three hosts, as Pacemaker's documentation describes it, with Debian's podman and its agent. The image holds our
-//! program under the name `pacemaker-remoted`, an agent and a shell, and nothing that was prepared for this cluster.
+//! A bundle on three hosts as described in Pacemaker's documentation, using Debian's podman and its
+//! agent. The image contains our binary as `pacemaker-remoted`, an agent and a shell, and nothing
+//! specific to this cluster.
 //!
-//! Each host has an `/etc` and a `/var` of its own, above those of this machine: podman leaves nothing behind but control
-//! groups, which are taken away at the end.
+//! Each host has its own overlay on `/etc` and `/var`, so podman leaves only cgroups behind, which
+//! are removed at the end.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -27,7 +28,8 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
 
 const HOSTS: [&str; 3] = ["host1", "host2", "host3"];
 
-/// What a host needs before its daemon is started. `IMAGE` is a folder with the image's files.
+/// Setup script that runs on a host before its daemon starts. `IMAGE` is the directory with the
+/// image's files.
 const FURNISH: &str = r#"set -e
 for dir in etc var; do
     mkdir -p /run/own/$dir /run/own/$dir.work
@@ -47,7 +49,8 @@ END
 tar -C IMAGE -c . | podman import -q - localhost/ward:1
 "#;
 
-/// Control groups of containers belong to the kernel, not to a host.
+/// Removes the containers' cgroups on drop, because they belong to the shared kernel and not to a
+/// host.
 struct Groups(String);
 
 impl Groups {
@@ -66,7 +69,7 @@ impl Drop for Groups {
     }
 }
 
-/// Switches all hosts off at the end, whatever the end is.
+/// Powers off all hosts on drop, even after a failure.
 struct Power<'a>(&'a Lab);
 
 impl Drop for Power<'_> {
@@ -83,7 +86,7 @@ fn folders(at: &Path) -> Vec<PathBuf> {
     folders.map(|it| it.path()).collect()
 }
 
-/// One that still has processes stays; there are none when the hosts are off.
+/// Removes a cgroup tree. Groups with processes remain, but there are none once the hosts are off.
 fn remove_empty(group: &Path) {
     for inner in folders(group) {
         remove_empty(&inner);
@@ -95,7 +98,7 @@ fn is_there(program: &str) -> bool {
     Command::new(program).arg("--version").output().is_ok()
 }
 
-/// The files of the image.
+/// Creates the image's files and returns their directory.
 fn draw_image(lab: &Lab) -> PathBuf {
     let image = lab.dir().join("image");
     let program = Path::new(env!("CARGO_BIN_EXE_systole"));
@@ -113,7 +116,7 @@ fn draw_image(lab: &Lab) -> PathBuf {
         symlink("busybox", image.join("bin").join(name)).unwrap();
     }
     add(program, "usr/bin/systole");
-    // Symbols for debuggers are most of it.
+    // Debug symbols make up most of the binary.
     let inside = image.join("usr/bin/systole");
     drop(Command::new("strip").arg(inside).output());
     let remoted = image.join("usr/sbin/pacemaker-remoted");
@@ -121,7 +124,7 @@ fn draw_image(lab: &Lab) -> PathBuf {
     let programs = [program, Path::new("/bin/busybox")];
     let libraries = Command::new("ldd").args(programs).output().unwrap().stdout;
     let libraries = String::from_utf8(libraries).unwrap();
-    // What stands before a colon is the program itself.
+    // A path followed by a colon is the program itself.
     let paths = libraries
         .split_whitespace()
         .filter(|word| word.starts_with('/'));
@@ -152,7 +155,7 @@ impl Stage<'_> {
         self.cluster.anywhere(&["status"]).unwrap_or_default()
     }
 
-    /// Host and role of each replica that runs.
+    /// Returns the host and role of each running replica.
     fn replicas(&self) -> Vec<(String, String)> {
         let status = self.status();
         let lines = status
@@ -167,7 +170,7 @@ impl Stage<'_> {
         placed.collect()
     }
 
-    /// All run, each on a host of its own, and one is promoted.
+    /// Whether all replicas run on separate hosts and exactly one is promoted.
     fn is_settled(&self) -> bool {
         let replicas = self.replicas();
         let mut hosts: Vec<&str> = replicas.iter().map(|(host, _)| host.as_str()).collect();
@@ -189,7 +192,8 @@ impl Stage<'_> {
     }
 }
 
-/// Hosts with podman and the image; none where this machine lacks something, which has been said then.
+/// Builds hosts with podman and the image. If a prerequisite is missing, reports a skip and returns
+/// `None`.
 fn hosts(count: u8) -> Option<Lab> {
     for program in ["podman", "runc", "busybox", "ldd"] {
         if !is_there(program) {
@@ -231,7 +235,7 @@ fn bundle(groups: &Groups, replicas: u8) -> String {
 }
 
 fn replicas_run_in_containers_of_podman() {
-    // Dropped last, when no host lives any more.
+    // Dropped last, after all hosts are off.
     let groups = Groups::new();
     let Some(lab) = hosts(3) else { return };
     let _power = Power(&lab);
@@ -250,7 +254,7 @@ fn replicas_run_in_containers_of_podman() {
     assert!(status.contains(title), "{status}");
     assert!(!status.contains("Failed"), "{status}");
 
-    // The hosts have one secret, for root alone.
+    // All hosts share one authkey, readable only by root.
     let file = |host| {
         stage.sh(
             host,
@@ -261,7 +265,7 @@ fn replicas_run_in_containers_of_podman() {
     assert!(first.starts_with("600\n"), "{first}");
     assert!(HOSTS.iter().all(|host| file(host) == first));
 
-    // What the agent was told, and whom it asked.
+    // Check the calls that the agent received, and the remote node's log.
     let host = stage.promoted();
     let told = stage.sh(&host, "cat /var/ward/ward-*/ward.log");
     assert!(told.contains("start as ward-"), "{told}");
@@ -270,7 +274,7 @@ fn replicas_run_in_containers_of_podman() {
     let log = stage.sh(&host, "cat /var/log/pacemaker/bundles/ward-*/pacemaker.log");
     assert!(log.contains("remote node ward-"), "{log}");
 
-    // A container is lost: another one is started, and proves itself anew.
+    // Kill a container: a replacement starts and authenticates again.
     let before = stage.containers(&host);
     let begun = boot_us();
     stage.sh(&host, "podman kill $(podman ps -q)");
@@ -281,7 +285,7 @@ fn replicas_run_in_containers_of_podman() {
     cluster.wait("another container", 60_000, replaced).unwrap();
     println!("recovered after {:.1} s", took(begun));
 
-    // A host is lost: another replica is promoted.
+    // Crash a host: another replica is promoted.
     let host = stage.promoted();
     let begun = boot_us();
     lab.crash(&host).unwrap();
@@ -303,7 +307,7 @@ fn replicas_run_in_containers_of_podman() {
         left.all(|host| stage.containers(host).trim().is_empty())
     };
     cluster.wait("no container", 60_000, gone).unwrap();
-    // An address goes after the container that it led to.
+    // Each address is removed after its container.
     let bare = || {
         let mut left = left.iter();
         left.all(|host| {
@@ -314,7 +318,8 @@ fn replicas_run_in_containers_of_podman() {
     cluster.wait("no address", 60_000, bare).unwrap();
 }
 
-/// A member holds the connections to both, and the remote node hears from it what its containers are to find.
+/// A member holds the connections to both the remote node and its container, and sends the remote
+/// node the files that its containers need.
 fn a_remote_node_is_host_to_containers() {
     let groups = Groups::new();
     let Some(lab) = hosts(2) else { return };
@@ -334,7 +339,7 @@ fn a_remote_node_is_host_to_containers() {
     let dir = lab.disk("host2").display().to_string();
     let argv = [program.as_str(), "remote", "--dir", &dir];
     lab.start("host2", "remote", &argv, &[]).unwrap();
-    // The remote node itself listens on the usual port, at all addresses.
+    // The remote node itself listens on the default port on all addresses.
     let bundle = bundle(&groups, 1).replace(" network ", " network control-port=3131 ");
     let remote = format!(
         "{bundle}primitive host2 ocf:pacemaker:remote params server={} op monitor interval=10s\n\

@@ -1,4 +1,4 @@
-//! Keys, certificates and the authority that signs them are replaced while a client writes.
+//! Rotation of keys, certificates and the CA while a client writes.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn generations(stage: &Stage<'_>, host: &str) -> Vec<u64> {
     all.map(|it| it["generation"].as_u64().unwrap()).collect()
 }
 
-/// The files by which a host proves itself, or back with them.
+/// Backs up a host's credentials, or restores them if `back` is set.
 fn copy(stage: &Stage<'_>, host: &str, back: bool) {
     let disk = stage.lab.disk(host).display().to_string();
     let line = match back {
@@ -51,11 +51,11 @@ fn all_are_replaced_under_a_client_that_writes() {
             .cluster
             .wait("certificates known", 20_000, known)
             .unwrap();
-        // Not the one with the address, which would be fenced for what is done to its files.
+        // Avoid the host with the address, which would be fenced when its files are tampered with.
         let victim = names.iter().find(|it| **it != leader && **it != active);
         let victim = victim.or(names.iter().find(|it| **it != leader)).unwrap();
         copy(stage, victim, false);
-        // Like a witness, it has to ask another one for its signature.
+        // Without the CA key it must, like a witness, ask another node to sign its certificate.
         std::fs::remove_file(stage.lab.disk(victim).join("ca.key")).unwrap();
         restarted(stage, victim);
         std::thread::sleep(Duration::from_secs(2));
@@ -84,7 +84,7 @@ fn all_are_replaced_under_a_client_that_writes() {
         nothing_lost(&written);
         undisturbed(stage, &term, &active, since_us);
 
-        // The authority that signs is replaced, and with it all certificates once more.
+        // Rotate the CA, which also replaces all certificates again.
         let before = std::fs::read_to_string(stage.lab.disk(&leader).join("ca.pem")).unwrap();
         let writer = Writer::start(other_writer);
         let rotated = stage
@@ -115,11 +115,11 @@ fn all_are_replaced_under_a_client_that_writes() {
             .unwrap();
         undisturbed(stage, &term, &active, since_us);
 
-        // Each host starts with what it has now.
+        // The old key file is gone, so each host restarts with its current credentials.
         for host in &names {
             assert!(!stage.lab.disk(host).join("node.key").exists(), "{host}");
         }
-        // With the certificate from before, a host is not let in any more.
+        // A host with its old certificate is rejected.
         let now = stage.lab.disk(victim).join("node.pem");
         let now = std::fs::read_to_string(now).unwrap();
         let trusted = std::fs::read_to_string(stage.lab.disk(victim).join("ca.pem")).unwrap();
@@ -128,13 +128,14 @@ fn all_are_replaced_under_a_client_that_writes() {
             .anywhere(&["configure", "property", "stonith-enabled=false"])
             .unwrap();
         copy(stage, victim, true);
-        // Of the authority only the certificate of the host is from before; and it can't sign itself another one.
+        // The host trusts both CAs, so only its own certificate is old. Hide the CA key so that it
+        // cannot sign a new one.
         let disk = stage.lab.disk(victim);
         std::fs::write(disk.join("ca.pem"), format!("{trusted}{before}")).unwrap();
         let away = disk.join("away");
         std::fs::rename(disk.join("ca.key"), &away).unwrap();
         restarted(stage, victim);
-        // Its loss is proven when its last lease has ended, which was a long one.
+        // Its loss is proven once its last lease, which was a long one, has expired.
         let refused = || !stage.cluster.online(&leader).contains(victim);
         stage
             .cluster
@@ -152,7 +153,7 @@ fn all_are_replaced_under_a_client_that_writes() {
         stage.cluster.await_all_online(30_000).unwrap();
         stage.never_twice();
 
-        // Others can join with what the cluster has now: tokens name the new authority.
+        // New nodes can still join: tokens refer to the new CA.
         let token = stage.cluster.systole(&leader, &["token"]).unwrap();
         assert!(token.contains("systole1."), "{token}");
     });

@@ -1,5 +1,6 @@
-//! Three real daemons, and what happens to them. Two witnesses who share no code with the cluster: the client, which
-//! asks the address every 5 ms and asks the wire who has it; and the kernels, which record when an address was where.
+//! Failure scenarios with three real daemons. Two observers share no code with the cluster: the
+//! client, which probes the address every 5 ms and sends ARP requests for it, and the kernels,
+//! which record when each host held it.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -55,7 +56,8 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
 ];
 
 pub(crate) const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
-/// On the service network, where a host that is cut off from its peers still reaches the client.
+/// Virtual IP on the service network, where a host that is cut off from its peers can still reach
+/// the client.
 const SERVICE_VIP: Ipv4Addr = Ipv4Addr::new(10, 78, 0, 100);
 const EXAMPLE: &str = include_str!("../../src/demo/configurations/vip.crm");
 
@@ -66,12 +68,12 @@ pub(crate) struct Stage<'a> {
     pub(crate) vip: Ipv4Addr,
 }
 
-/// Three running hosts whose address answers.
+/// Runs `play` on a three-host cluster whose virtual IP is up.
 fn on_stage(service_network: bool, play: impl FnOnce(&Stage<'_>)) {
     on_stage_of(3, service_network, play);
 }
 
-/// So many running hosts whose address answers.
+/// Runs `play` on a cluster of `hosts` hosts whose virtual IP is up.
 pub(crate) fn on_stage_of(hosts: u8, service_network: bool, play: impl FnOnce(&Stage<'_>)) {
     let lab = lab_of(hosts, service_network);
     let vip = if service_network { SERVICE_VIP } else { VIP };
@@ -79,7 +81,7 @@ pub(crate) fn on_stage_of(hosts: u8, service_network: bool, play: impl FnOnce(&S
     on_stage_with(&lab, &cluster, vip, play);
 }
 
-/// Three running hosts that reach each other over two networks; the address is on the second one.
+/// Runs `play` on three hosts connected by two networks, with the virtual IP on the second.
 pub(crate) fn on_two_networks(play: impl FnOnce(&Stage<'_>)) {
     let lab = lab_of(3, true);
     let both = |name: &str| vec![lab.ip(name), lab.service_ip(name)];
@@ -91,7 +93,7 @@ pub(crate) fn lab_of(hosts: u8, service_network: bool) -> Lab {
     lab_on(hosts, service_network, None)
 }
 
-/// Three running hosts whose address answers, each with a file system of its own; not played where there can be none.
+/// Runs `play` on three hosts that each have a real file system. Skipped where that is unsupported.
 pub(crate) fn on_file_systems(play: impl FnOnce(&Stage<'_>)) {
     let lab = lab_on(3, false, Some(std::env::temp_dir()));
     if let Err(e) = lab.file_systems() {
@@ -156,7 +158,7 @@ impl Stage<'_> {
         leader.unwrap()
     }
 
-    /// Brings the address to a host.
+    /// Moves the virtual IP to a host.
     pub(crate) fn settle_on(&self, host: &str) {
         self.cluster
             .anywhere(&["resource", "move", "vip", host])
@@ -171,7 +173,7 @@ impl Stage<'_> {
             .unwrap();
     }
 
-    /// Another host answers, steadily; how long the client waited.
+    /// Waits until another host replies steadily. Returns the client's outage in milliseconds.
     pub(crate) fn taken_over(&self, fault_us: u64, old: &str) -> f64 {
         self.cluster
             .wait("a takeover", 60_000, || {
@@ -201,7 +203,7 @@ impl Stage<'_> {
         );
     }
 
-    /// The switch confirmed before the new host took the address.
+    /// Asserts that the power switch confirmed fencing before the new host took the address.
     pub(crate) fn fenced_before_takeover(&self, fault_us: u64, old: &str) {
         let confirmed = format!("switch: {old} has no power");
         let log = self.lab.switch_log();
@@ -258,7 +260,7 @@ fn crash(stage: &Stage<'_>, active: &str) {
     assert!(outage_ms < 10_000.0);
     stage.fenced_before_takeover(fault_us, active);
     stage.never_twice();
-    // It comes back, joins, and disturbs nobody.
+    // The host reboots and rejoins without disturbing the service.
     let now = stage.active();
     stage.lab.boot(active).unwrap();
     stage.cluster.start_daemon(active).unwrap();
@@ -332,7 +334,7 @@ fn frozen_daemon_is_fenced() {
     });
 }
 
-/// Without fencing, and with a daemon that cannot stop anything itself.
+/// Fencing is disabled, and the frozen daemon cannot stop anything itself.
 fn guard_stops_what_a_frozen_daemon_runs() {
     on_stage(true, |stage| {
         stage
@@ -348,7 +350,7 @@ fn guard_stops_what_a_frozen_daemon_runs() {
     });
 }
 
-/// The same, with a daemon that freezes before it has seen the end of a start.
+/// As above, but the daemon freezes before it has seen a start complete.
 fn guard_knows_what_was_just_started() {
     on_stage(true, |stage| {
         stage
@@ -365,7 +367,7 @@ fn guard_knows_what_was_just_started() {
         let mut move_it = vec!["resource", "move", "vip"];
         move_it.push(&new);
         stage.cluster.anywhere(&move_it).unwrap();
-        // The kernel says when the address is there, which is before its agent has ended.
+        // The kernel reports the address before the agent has exited.
         let begun_us = boot_us();
         while stage.lab.held(&new, stage.vip).is_empty() {
             assert!(
@@ -420,7 +422,7 @@ fn acknowledged_writes_survive_a_leader_change() {
                  </cluster_property_set>"
             )
         };
-        // Applied again, a step would be counted again, which writing a name would not show.
+        // An increment reveals a write that is applied twice, which setting an attribute would not.
         let step = |host: &str, value: &str| {
             let tool = stage
                 .lab
@@ -505,7 +507,7 @@ fn full_disk_makes_a_node_leave() {
             println!("every host but one has a part to play; the one that has none is missing");
             return;
         };
-        // A small disk, with what is on the old one.
+        // Replace the disk with a small one that has the same contents.
         let disk = stage.lab.disk(&victim).display().to_string();
         stage.cluster.signal_daemon(&victim, Signal::KILL).unwrap();
         let line = format!(
@@ -533,7 +535,7 @@ fn full_disk_makes_a_node_leave() {
             "no clear error: {error}"
         );
         assert_eq!(stage.active(), active, "the others go on");
-        // Space again: it comes back with nothing lost.
+        // With free space again, the node rejoins without data loss.
         let free = format!("rm {disk}/filler; mount -o remount,size=200m {disk}");
         stage.cluster.run(&victim, &["sh", "-c", &free]).unwrap();
         if !stage.lab.is_on(&victim) {

@@ -1,4 +1,5 @@
-//! Hosts whose disks are disks: what a power cut takes, what a boot empties, and that nothing is left of them.
+//! Hosts with real file systems: what a power cut loses, what a boot clears, and cleanup after the
+//! lab exits.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -29,7 +30,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ),
 ];
 
-/// What a shell says on a host.
+/// Runs a shell script on a host and returns its output.
 fn sh(stage: &Stage<'_>, host: &str, script: &str) -> String {
     let disk = stage.lab.disk(host).display().to_string();
     let words = ["sh", "-c", script, "sh", &disk];
@@ -38,7 +39,8 @@ fn sh(stage: &Stage<'_>, host: &str, script: &str) -> String {
     output.out
 }
 
-/// A power cut, and a new start once the others have made sure of it: earlier they would cut the power again.
+/// Cuts a host's power and boots it after it has been fenced. If booted earlier, it would be
+/// powered off again.
 fn restart(stage: &Stage<'_>, host: &str) {
     let fault_us = boot_us();
     stage.lab.crash(host).unwrap();
@@ -61,7 +63,7 @@ fn a_power_cut_takes_what_was_not_synced() {
         let boot = "cat /proc/sys/kernel/random/boot_id";
         let before = sh(stage, host, boot);
         restart(stage, host);
-        // The daemon may have synced the name of the other file, too, but not what is in it.
+        // The daemon's syncs may have persisted the other file's name, but not its contents.
         let left = "cat $1/synced; cat $1/lost 2>/dev/null; ls /tmp /run /dev/shm";
         let left = sh(stage, host, left);
         assert!(
@@ -87,7 +89,7 @@ fn who_writes_to_a_stopped_disk_waits() {
         sh(stage, &host, "echo it > $1/late");
         let took_ms = (boot_us() - began) / 1000;
         assert!(took_ms >= 700, "{took_ms} ms");
-        // Whoever has no power can't be kept by a disk.
+        // A stalled disk must not block a power-off.
         stage
             .lab
             .stop_disks(std::slice::from_ref(&host), Stutter::once(600_000))
@@ -98,7 +100,7 @@ fn who_writes_to_a_stopped_disk_waits() {
     });
 }
 
-/// The agent says "running" for as long as its state file is there.
+/// The agent reports "running" for as long as its state file exists.
 fn agents_state_is_gone_after_a_boot() {
     on_file_systems(|stage| {
         let (active, leader) = (stage.active(), stage.leader());
@@ -125,7 +127,7 @@ fn agents_state_is_gone_after_a_boot() {
             .cluster
             .anywhere(&["-w", "configure", "delete", "there"])
             .unwrap();
-        // Long enough for the disk to have the state file.
+        // Make sure that the state file is on the disk.
         sh(stage, &host, "sync $1/run/rsctmp/*; sync -f $1");
         restart(stage, &host);
         stage
@@ -173,7 +175,7 @@ fn nothing_is_left_of_a_killed_laboratory() {
         assert!(Instant::now() < until, "no fault");
         thread::sleep(Duration::from_millis(50));
     }
-    // The disks of the others stand still by now, or do so in a moment.
+    // The other hosts' disks are stalled by now, or will be in a moment.
     thread::sleep(Duration::from_millis(500));
     assert_eq!(ours(), 3);
     demo.kill().unwrap();

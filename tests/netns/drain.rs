@@ -1,4 +1,5 @@
-//! Addresses that move while clients have open connections, with `drain`: none ends, and new ones begin where the address is.
+//! Moving addresses with `drain` while clients have open connections: no connection breaks, and new
+//! ones go to the new host.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +22,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
 
 const HOSTS: [&str; 3] = ["host1", "host2", "host3"];
 
-/// How many connections of each kind; `CONNECTIONS` says it for measurements.
+/// Number of connections of each kind. Set `CONNECTIONS` to override it for measurements.
 fn count() -> usize {
     std::env::var("CONNECTIONS").map_or(100, |n| n.parse().unwrap())
 }
@@ -36,7 +37,7 @@ fn done(lab: &Lab, host: &str, action: &str, parameters: &str) {
     assert!(!output.err.contains("connections"), "{}", output.err);
 }
 
-/// What the cluster does for `crm resource move`.
+/// Runs the agent actions that the cluster runs for `crm resource move`.
 fn move_it(lab: &Lab, from: &str, to: &str, parameters: &str) {
     done(lab, from, "migrate_to", parameters);
     done(lab, to, "migrate_from", parameters);
@@ -47,7 +48,7 @@ fn all(host: &str) -> String {
     format!("{host}={}", count())
 }
 
-/// Neighbours forget where everybody is, and ask again.
+/// Flushes the neighbour caches, forcing new ARP and NDP lookups.
 fn forget_neighbours(lab: &Lab) {
     for host in [&HOSTS[..], &[CLIENT]].concat() {
         let line = "ip neigh flush dev eth0; ip -6 neigh flush dev eth0";
@@ -67,7 +68,8 @@ fn until_gone(lab: &Lab, host: &str, ip: &str) {
     }
 }
 
-/// Both drain at once. Whichever ends first, the host goes on saying nothing about the other.
+/// Two addresses drain at once. Whichever finishes first, the old host must still not answer ARP
+/// for the other.
 fn two_addresses_of_one_interface() {
     let lab = lab(3);
     let Some(talk) = Talk::begin(&lab, &HOSTS) else {
@@ -108,7 +110,8 @@ fn two_addresses_of_one_interface() {
     }
 }
 
-/// The new host's own connections go on when the process that watches the old host is lost, however long they are silent.
+/// The new host's own connections survive the loss of the process that monitors the old host,
+/// however long they are idle.
 fn nothing_hangs_on_it() {
     let lab = lab(3);
     let Some(talk) = Talk::begin(&lab, &HOSTS) else {
@@ -122,7 +125,7 @@ fn nothing_hangs_on_it() {
     shell(&lab, "host2", "kill -9 $(pgrep -f '[I]Paddr2 forward')");
     assert_eq!(talk.ask("old"), all("host1"));
     std::thread::sleep(Duration::from_secs(5));
-    // As if they had been silent until the last of them was forgotten.
+    // Simulate the connections being idle until all their entries have expired.
     shell(
         &lab,
         "host2",
@@ -139,7 +142,7 @@ fn moves_on_and_back() {
     moves(&lab, "10.77.0.100", &parameters("10.77.0.100", 60));
 }
 
-/// The kernel looks for duplicates meanwhile, and finds none.
+/// The kernel's duplicate address detection runs during the moves and finds no duplicate.
 fn moves_on_and_back_ipv6() {
     let lab = lab(3);
     for (host, number) in [&HOSTS[..], &[CLIENT]].concat().iter().zip(1..) {
@@ -149,7 +152,7 @@ fn moves_on_and_back_ipv6() {
     moves(&lab, "fd77::100", &parameters("fd77::100", 60));
 }
 
-/// Each host keeps what began there, while the address goes on to the next one, and then back to the first.
+/// Each host keeps its established connections while the address moves on to other hosts and back.
 fn moves(lab: &Lab, ip: &str, vip: &str) {
     let Some(talk) = Talk::begin(lab, &HOSTS) else {
         return;
@@ -176,7 +179,7 @@ fn moves(lab: &Lab, ip: &str, vip: &str) {
     assert_eq!(talk.ask("host2"), all("host2"));
 }
 
-/// A real server behind a virtual one is taken out and put back, on a cluster that runs.
+/// Drains a real server behind a virtual server and puts it back, on a running cluster.
 fn real_server_of_a_cluster() {
     let lab = lab(3);
     let Some(talk) = Talk::begin(&lab, &["host2", "host3"]) else {

@@ -1,5 +1,6 @@
-//! Real servers fail in many ways, side by side, and each is out and in again when keepalived's documented rules say so. What fails how
-//! stands in `failures/kinds.txt`, and the servers are `failures/servers.pl`, so that keepalived itself can be asked the same.
+//! Real servers fail in many ways at once, and each must be removed and re-added at the time that
+//! keepalived's documentation specifies. The failure kinds are in `failures/kinds.txt` and the
+//! servers in `failures/servers.pl`, so that the same test can be run against keepalived.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,11 +19,11 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
 
 const TIMES: &str =
     "protocol TCP; delay_loop 2; retry 1; delay_before_retry 0.5; connect_timeout 1;";
-/// The numbers in it.
+/// The values from `TIMES`, in seconds.
 const PAUSE: f64 = 2.0;
 const RETRY_PAUSE: f64 = 0.5;
 const TIMEOUT: f64 = 1.0;
-/// What two cores need for 30 programs that are called one after the other.
+/// Time that two cores need to run 30 programs in sequence.
 const SLACK: f64 = 0.8;
 const FIRST_PORT: u16 = 8001;
 
@@ -33,7 +34,7 @@ struct Kind {
     port: u16,
     good: &'static str,
     bad: &'static str,
-    /// How long one bad answer takes; none where the server stays in.
+    /// Duration of one failing check, or `None` if the server must stay in the pool.
     takes: Option<f64>,
 }
 
@@ -63,7 +64,7 @@ fn kinds(dir: &Path) -> Vec<Kind> {
         .collect()
 }
 
-/// Has a server be well, or not.
+/// Sets a server's behaviour, healthy or failing.
 fn be(dir: &Path, kind: &Kind, how: &str) {
     let script = dir.join(format!("{}.sh", kind.name));
     match how.split_once('-') {
@@ -79,20 +80,20 @@ fn be(dir: &Path, kind: &Kind, how: &str) {
 
 fn program(path: &Path, text: &str) {
     use std::os::unix::fs::PermissionsExt as _;
-    // Whoever runs it just now has the old file.
+    // Replace the file atomically, so that a running instance keeps the old one.
     let new = path.with_extension("new");
     fs::write(&new, format!("#!/bin/sh\n{text}\n")).unwrap();
     fs::set_permissions(&new, fs::Permissions::from_mode(0o755)).unwrap();
     fs::rename(new, path).unwrap();
 }
 
-/// Seconds since the machine began, as the programs have them.
+/// Returns the uptime in seconds, the clock that the notify scripts use.
 fn now() -> f64 {
     let text = fs::read_to_string("/proc/uptime").unwrap();
     text.split(' ').next().unwrap().parse().unwrap()
 }
 
-/// What programs were called for since then, such as `refused down`, and how long after.
+/// Returns the notifications since `since`, such as `refused down`, each with its delay.
 fn told(dir: &Path, since: f64) -> Vec<(String, f64)> {
     let log = fs::read_to_string(dir.join("log")).unwrap_or_default();
     log.lines()
@@ -104,7 +105,7 @@ fn told(dir: &Path, since: f64) -> Vec<(String, f64)> {
         .collect()
 }
 
-/// It was told once, in this time.
+/// Records a fault unless the notification came exactly once, within this time range.
 fn once(told: &[(String, f64)], what: &str, from: f64, to: f64, faults: &mut Vec<String>) {
     let found = told.iter().filter(|(said, _)| said == what);
     let times: Vec<f64> = found.map(|(_, after)| *after).collect();
@@ -160,7 +161,7 @@ fn each_is_noticed_when_the_rules_say() {
     }
     let mut faults = Vec::new();
 
-    // Each kind has a server of its own.
+    // One server per failure kind.
     let kinds = kinds(&dir);
     let mut config = TIMES.to_owned();
     let calls = |name: &str| {
@@ -175,7 +176,7 @@ fn each_is_noticed_when_the_rules_say() {
             kind.check
         ));
     }
-    // Two that begin with nobody, and one of them has nobody for long.
+    // Two servers that start as down (`alpha`); one of them stays down for a while.
     let alpha = format!(
         "{TIMES} alpha; omega; real_server 10.77.0.2 9001 {{ {} TCP_CHECK {{ }} }}; \
          real_server 10.77.0.2 9002 {{ {} TCP_CHECK {{ }} }}",
@@ -184,7 +185,7 @@ fn each_is_noticed_when_the_rules_say() {
     );
     fs::write(dir.join("9001"), "tcp").unwrap();
     fs::write(dir.join("9002"), "closed").unwrap();
-    // Three that make a quorum: gained with all, lost with none.
+    // Three servers whose quorum is gained when all are up and lost when none is.
     let mut trio = format!(
         "{TIMES} quorum 2; hysteresis 1; quorum_up \"{text}/told quorum up\"; quorum_down \"{text}/told quorum down\"; \
          sorry_server 10.77.0.2 9001;"
@@ -217,7 +218,7 @@ fn each_is_noticed_when_the_rules_say() {
     once(&said, "quorum up", 0.0, SLACK, &mut faults);
     assert_eq!(said.len(), 2, "nobody else changed: {said:?}");
 
-    // All kinds at once, and one of the three.
+    // Trigger all failure kinds at once, and kill one of the three.
     let broken = now();
     for kind in &kinds {
         be(&dir, kind, kind.bad);
@@ -228,7 +229,7 @@ fn each_is_noticed_when_the_rules_say() {
     let said = told(&dir, broken);
     let out = |takes: f64| {
         let least = 2.0 * takes + RETRY_PAUSE;
-        // A good answer may be on its way, which takes up to its timeout.
+        // A successful check may still be in flight, for up to its timeout.
         (least - 0.1, least + PAUSE + TIMEOUT + SLACK)
     };
     let listed = shell(
@@ -259,7 +260,7 @@ fn each_is_noticed_when_the_rules_say() {
         "{said:?}"
     );
 
-    // All are well again, but for the last two of the three.
+    // All kinds recover, and the remaining two of the three are killed.
     let mended = now();
     for kind in &kinds {
         be(&dir, kind, kind.good);
@@ -284,7 +285,7 @@ fn each_is_noticed_when_the_rules_say() {
         once(&said, what, from, to, &mut faults);
     }
 
-    // Two are no quorum yet, and three are.
+    // Two servers do not regain quorum, but three do.
     let returned = now();
     webs = hosts[1..].iter().map(|host| nginx(&lab, host)).collect();
     wait(PAUSE + 2.0 * SLACK);
@@ -302,7 +303,7 @@ fn each_is_noticed_when_the_rules_say() {
     let said = told(&dir, complete);
     once(&said, "quorum up", 0.0, PAUSE + SLACK, &mut faults);
 
-    // With omega the end is told, and else it is not.
+    // Stopping sends notifications only with `omega`.
     let ended = now();
     for name in ["kinds", "trio", "alpha"] {
         assert_eq!(agent_with(&lab, name, "stop", "", &[]).code, 0);

@@ -1,5 +1,5 @@
-//! The interface where there are several nodes: each tells what all of them decided, and who was told what happens by one of them goes on
-//! at another.
+//! The REST API on several nodes: each node serves the transitions of all coordinators, and a
+//! client can resume its event stream at another node.
 
 use std::collections::BTreeMap;
 
@@ -12,9 +12,9 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
     any_node_answers_for_all,
 )];
 
-/// Lists of objects, in which each has an `id`.
+/// Status fields that are lists of objects with an `id`.
 const LISTS: [&str; 2] = ["nodes", "resources"];
-/// What each node says of itself, or of this very moment.
+/// Status fields that depend on the responding node or on the time.
 const OWN: [&str; 5] = ["time", "view", "more", "paths", "this_node"];
 
 fn get(stage: &Stage<'_>, host: &str, path: &str) -> Value {
@@ -24,7 +24,8 @@ fn get(stage: &Stage<'_>, host: &str, path: &str) -> Value {
     read.unwrap_or_else(|e| panic!("{host} {path}: {e}: {}{}", answer.out, answer.err))
 }
 
-/// Begins to listen for some seconds. What is heard is in a file then.
+/// Subscribes to the event stream for some seconds. Returns the file to which the events are
+/// written.
 fn listen(stage: &Stage<'_>, host: &str, heard: &str, seconds: &str) -> std::path::PathBuf {
     let file = stage.lab.dir().join(format!("heard-by-{host}"));
     let (to, id) = (
@@ -45,7 +46,8 @@ fn listen(stage: &Stage<'_>, host: &str, heard: &str, seconds: &str) -> std::pat
     file
 }
 
-/// Puts what was heard into a status, as the manual says. The last id, and which kinds of events there were.
+/// Applies events to a status as described in the manual. Returns the last event ID and the count
+/// of each event kind.
 fn fold(status: &mut Map<String, Value>, text: &str) -> (String, BTreeMap<String, usize>) {
     let (mut last, mut kinds) = (String::new(), BTreeMap::new());
     for event in text.split("\n\n") {
@@ -56,7 +58,7 @@ fn fold(status: &mut Map<String, Value>, text: &str) -> (String, BTreeMap<String
         let (Some(name), Some(data)) = (fields.get("event"), fields.get("data")) else {
             continue;
         };
-        // The last one may have been cut off.
+        // The last event may be truncated.
         let Ok(Value::Object(mut data)) = serde_json::from_str(data) else {
             continue;
         };
@@ -97,7 +99,7 @@ fn merged(old: Option<&Value>, new: &Value, order: &Value) -> Value {
     ids.iter().filter_map(find).collect()
 }
 
-/// Changes of many kinds, in an order that the seed makes.
+/// Makes configuration changes of several kinds, in an order determined by the seed.
 fn change(stage: &Stage<'_>, seed: &mut u64, times: usize) {
     for _ in 0..times {
         *seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -109,7 +111,7 @@ fn change(stage: &Stage<'_>, seed: &mut u64, times: usize) {
             4 => vec!["node", "standby", "host3"],
             _ => vec!["node", "online", "host3"],
         };
-        // What is there already, or is not, is refused.
+        // Creating an existing resource or changing a missing one is rejected, which is fine here.
         drop(stage.cluster.crm("host3", &words));
     }
 }
@@ -146,7 +148,8 @@ fn any_node_answers_for_all() {
     });
 }
 
-/// Folded over the first status, events lead to the last one, also where they come from two nodes.
+/// Applying the events to the initial status yields the final status, even when they come from two
+/// nodes.
 fn events(stage: &Stage<'_>) {
     let mut seed = u64::from(std::process::id());
     println!("seed {seed}");
@@ -159,7 +162,7 @@ fn events(stage: &Stage<'_>) {
     let (last, kinds) = fold(&mut status, &std::fs::read_to_string(heard).unwrap());
     println!("host1 told {kinds:?}");
     assert!(kinds.contains_key("change") && kinds.contains_key("operation"));
-    // Nobody listens meanwhile.
+    // Make changes while no client is subscribed.
     change(stage, &mut seed, 4);
     stage
         .cluster
@@ -183,7 +186,8 @@ fn events(stage: &Stage<'_>) {
     assert!(is_same(&status, &now), "{}\n{now}", Value::from(status));
 }
 
-/// What two coordinators decided is told by a third node, and who can't be asked is named.
+/// A third node serves the transitions of two coordinators, and names any node that it cannot
+/// reach.
 fn transitions(stage: &Stage<'_>) {
     let cluster = stage.cluster;
     let first = cluster.leader("host1").unwrap();
@@ -226,7 +230,7 @@ fn transitions(stage: &Stage<'_>) {
     stage.lab.crash(&first).unwrap();
     let missing = || get(stage, third, "/transitions")["missing"][0]["node"] == *first;
     cluster.wait("it to be missed", 20_000, missing).unwrap();
-    // With one of three gone, the loss of another one costs the majority, and that is what is said.
+    // With one of three nodes down, a drill reports that losing another would lose quorum.
     let gone = || {
         get(stage, third, "/status")["nodes"]
             .to_string()

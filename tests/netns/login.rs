@@ -1,5 +1,5 @@
-//! Somebody on another machine comes to the page as `docs/page.md` says: with a link, with a code, and as a program; also where the
-//! machine that lets them in is cut off from the others.
+//! Remote access to the web UI as described in `docs/page.md`: by login link, by one-time code and
+//! by API token, including on a node that is partitioned from the others.
 
 use systole::demo::cluster::Cluster;
 use systole::demo::lab::{CLIENT, Lab};
@@ -11,7 +11,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
     people_and_programs_come_from_another_machine,
 )];
 
-/// A machine beside the cluster, with what it keeps.
+/// A web client outside the cluster, with its CA file and cookie jar.
 struct Visitor<'a> {
     lab: &'a Lab,
     cluster: &'a Cluster<'a>,
@@ -22,7 +22,7 @@ impl Visitor<'_> {
         self.lab.dir().join(name).display().to_string()
     }
 
-    /// What `curl` shows, the status in the last line.
+    /// Runs `curl` and returns its output and the HTTP status.
     fn curl(&self, words: &[&str]) -> (String, String) {
         let ca = self.file("systole-page.pem");
         let mut argv = vec!["curl", "-sS", "-w", "\n%{http_code}", "--cacert", &ca];
@@ -32,7 +32,7 @@ impl Visitor<'_> {
         (format!("{text}{}", answer.err), status.to_owned())
     }
 
-    /// With the cookie that a link brought.
+    /// Requests a URL like a browser, with the session cookie from a login link.
     fn browse(&self, url: &str) -> (String, String) {
         let jar = self.file("jar");
         self.curl(&["-H", "Accept: text/html", "-b", &jar, "-c", &jar, url])
@@ -43,7 +43,7 @@ impl Visitor<'_> {
         self.cluster.systole(host, &all).unwrap().trim().to_owned()
     }
 
-    /// The link for one who has a shell on this host.
+    /// Returns a login link, as created by a user with a shell on this host.
     fn link(&self, host: &str) -> String {
         let told = self.token(host, &[]);
         assert!(!told.contains("Nothing answers"), "{told}");
@@ -64,7 +64,7 @@ fn people_and_programs_come_from_another_machine() {
         lab: &lab,
         cluster: &cluster,
     };
-    // Nothing is open before somebody says so, and the cure is named.
+    // Remote access is disabled by default, and the error says how to enable it.
     let refused = cluster
         .systole("host1", &["token", "--web"])
         .unwrap_err()
@@ -97,14 +97,14 @@ fn people_and_programs_come_from_another_machine() {
     std::fs::write(visitor.file("systole-page.pem"), ca + "\n").unwrap();
     let at = |host: &str, path: &str| format!("https://{}:7630{path}", lab.service_ip(host));
 
-    // Three that begin at once agree on one authority.
+    // Three nodes that start at the same time agree on one web CA.
     let known = || {
         let knows = |host: &String| visitor.browse(&at(host, "/nodes")).1 == "303";
         lab.names().iter().all(knows)
     };
     cluster.wait("one authority", 30_000, known).unwrap();
 
-    // W1: the link works once.
+    // W1: a login link works only once.
     let (text, status) = visitor.browse(&at("host1", "/nodes"));
     assert_eq!(status, "303", "{text}");
     let link = visitor.link("host1");
@@ -117,16 +117,16 @@ fn people_and_programs_come_from_another_machine() {
     assert!(status == "200" && text.contains("host3"), "{text}");
     let (text, status) = visitor.curl(&[&link]);
     assert!(status == "403" && text.contains("used already"), "{text}");
-    // A code of one machine is typed at another.
+    // A login code from one node is accepted at another.
     let code = visitor.link("host1");
     let code = code.rsplit_once('=').unwrap().1;
     let (text, status) = visitor.browse(&at("host2", &format!("/login?code={code}")));
     assert_eq!(status, "200", "{text}");
-    // The kernel knows nobody who comes from elsewhere by the port for the machine itself.
+    // The local port identifies users through the kernel, so it rejects remote clients.
     let plain = format!("http://{}:9664/", lab.service_ip("host1"));
     assert_eq!(visitor.curl(&[&plain]).1, "403");
 
-    // A program's token is known everywhere, until it is revoked anywhere.
+    // An API token is valid on every node until it is revoked on any node.
     let token = visitor.token("host1", &["--name", "grafana", "--scope", "metrics"]);
     let shown = format!("Authorization: Bearer {token}");
     let metrics = |host: &str| visitor.curl(&["-H", &shown, &at(host, "/metrics")]);
@@ -142,7 +142,7 @@ fn people_and_programs_come_from_another_machine() {
     let (text, status) = metrics("host1");
     assert!(status == "401" && text.contains("was revoked"), "{text}");
 
-    // W7: at night, on the wrong side of a cut.
+    // W7: login works on the minority side of a partition.
     lab.cut_from_hosts("host3").unwrap();
     let alone = || {
         let told = cluster.crm("host3", &["cluster", "status", "--json"]);

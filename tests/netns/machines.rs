@@ -1,5 +1,5 @@
-//! `systole lab chaos --on`: a cluster that is there already is broken from outside. The laboratory's hosts play the
-//! machines, and a script that enters them plays ssh.
+//! `systole lab chaos --on`: injects faults into an existing cluster from outside. Lab hosts stand
+//! in for the machines, and an `nsenter` script for ssh.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -43,7 +43,7 @@ fn chaos_breaks_a_cluster_that_is_there() {
         );
         let config = stage.cluster.crm("host1", &["configure", "show"]).unwrap();
         assert!(!config.contains("chaos"), "{config}");
-        // An address in two places is seen, whatever status says.
+        // An address on two hosts is detected, whatever the status reports.
         let active = stage.active();
         let other = stage.lab.names().into_iter().find(|host| *host != active);
         let words = ["ip", "address", "add", "10.77.0.100/24", "dev", "eth0"];
@@ -53,7 +53,7 @@ fn chaos_breaks_a_cluster_that_is_there() {
     });
 }
 
-/// Leads into a host, as ssh would.
+/// Returns a `--reach` command that enters a host, in place of ssh.
 fn way(lab: &Lab) -> String {
     let path = lab.dir().join("enter");
     let script = format!(
@@ -65,11 +65,11 @@ fn way(lab: &Lab) -> String {
     format!("{} {{}}", path.display())
 }
 
-/// A process in the host by which it can be entered.
+/// Starts a process in the host for `nsenter` to target.
 fn open_door(lab: &Lab, host: &str) {
     let mark = format!("86400.{}", host.trim_start_matches("host"));
     lab.start(host, "door", &["sleep", &mark], &[]).unwrap();
-    // Started, it is not yet the program that it is to be.
+    // Poll, because the new process may not have called exec yet.
     let until = Instant::now() + Duration::from_secs(10);
     let pid = loop {
         match process_of(&format!("sleep\0{mark}\0")) {
@@ -89,7 +89,8 @@ fn process_of(line: &str) -> Option<String> {
     })
 }
 
-/// Runs it, and does meanwhile what machines do by themselves; what it printed.
+/// Runs the chaos test and returns its output. Meanwhile, reboots hosts and restarts daemons as
+/// real machines would.
 fn chaos(stage: &Stage<'_>, reach: &str, words: &[&str]) -> String {
     let mut child = Command::new(env!("CARGO_BIN_EXE_systole"))
         .args([
@@ -119,7 +120,7 @@ fn chaos(stage: &Stage<'_>, reach: &str, words: &[&str]) -> String {
             }
             let daemon = stage.cluster.daemon(&host);
             if !daemon.is_some_and(|daemon| stage.lab.runs(&daemon)) {
-                // It may be switched off meanwhile.
+                // The host may have been powered off in the meantime.
                 let _ = stage.cluster.start_daemon(&host);
             }
         }

@@ -1,7 +1,8 @@
-//! End to end: real daemons, real agents, real frames, on hosts made of network namespaces. Each scenario runs in a
-//! process and in namespaces of its own, one after the other: they measure time.
+//! End-to-end tests with real daemons, agents and network traffic, on hosts made of network
+//! namespaces. Each scenario runs in its own process and namespaces. Concurrency is limited,
+//! because the scenarios measure time.
 //!
-//! Where the machine allows no namespaces they are skipped, aloud; with CI=true that is a failure.
+//! They are reported as skipped if namespaces are unavailable; with `CI=true`, that is a failure.
 
 #![allow(
     clippy::print_stdout,
@@ -92,7 +93,7 @@ fn scenarios() -> Vec<Scenario> {
     .concat()
 }
 
-/// Says that a scenario needs something that this machine lacks. A failure where all must be there.
+/// Reports a scenario as skipped because a prerequisite is missing. Fails in CI.
 fn skip(why: &str) {
     fixtures::require(false, why);
 }
@@ -106,7 +107,7 @@ fn main() -> ExitCode {
 
 fn outside() -> ExitCode {
     let mut arguments = Arguments::from_args();
-    // They wait for their clusters most of the time.
+    // Scenarios spend most of their time waiting for their clusters.
     arguments.test_threads = arguments.test_threads.or(Some(2));
     let possible = arguments.list || namespaces_are_possible();
     let trials = scenarios()
@@ -134,7 +135,8 @@ fn namespaces_are_possible() -> bool {
     }
 }
 
-/// Where no lease may be lost, no other scenario may keep the processors busy.
+/// Runs a scenario. Upgrade scenarios must not lose a lease, so they run with no other scenario
+/// competing for CPU.
 fn in_turn(name: &str) -> Result<(), Failed> {
     static BUSY: RwLock<()> = RwLock::new(());
     if upgrade::SCENARIOS.iter().any(|(known, _)| *known == name) {

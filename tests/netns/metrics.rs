@@ -1,4 +1,5 @@
-//! Metrics of a cluster that loses a host: what the outage cost, and that ha_cluster_exporter would say the same.
+//! Metrics after a host failure: the outage metric matches what the client saw, and the output
+//! matches ha_cluster_exporter.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -17,7 +18,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
 
 const EXPORTER: &str = "/usr/bin/ha_cluster_exporter";
 
-/// What is served at a port of a host.
+/// Fetches `/metrics` from a port on a host.
 fn page(stage: &Stage<'_>, host: &str, port: u16) -> String {
     let ask = format!(
         "exec 3<>/dev/tcp/127.0.0.1/{port} && printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3 && cat <&3"
@@ -71,7 +72,7 @@ fn an_outage_is_what_the_client_saw() {
     });
 }
 
-/// With a host that is lost.
+/// Compares our metrics with those of ha_cluster_exporter while a host is down.
 fn as_the_exporter_says(stage: &Stage<'_>, host: &str) {
     if !std::path::Path::new(EXPORTER).exists() {
         return crate::skip("there is no ha_cluster_exporter");

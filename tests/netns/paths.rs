@@ -1,4 +1,5 @@
-//! Hosts that reach each other over two networks: one is lost, both are lost, and a second one is added while all runs.
+//! Redundant cluster links: losing one network, losing both, and adding a second one to a running
+//! cluster.
 
 use std::thread;
 use std::time::Duration;
@@ -23,8 +24,8 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ),
 ];
 
-/// A write may wait so long for its answer when the network goes over which it was asked: one look at a path that is late,
-/// and the same again where a follower passes it on; and the machine that tests this has few processors.
+/// Maximum write latency when the network that carries the request fails. It allows for one late
+/// path probe, another if a follower forwards the write, and a test machine with few CPUs.
 const GAP: Duration = Duration::from_millis(1500);
 
 pub(crate) fn status(stage: &Stage<'_>, host: &str) -> serde_json::Value {
@@ -32,7 +33,7 @@ pub(crate) fn status(stage: &Stage<'_>, host: &str) -> serde_json::Value {
     serde_json::from_str(&text.unwrap()).unwrap()
 }
 
-/// How many paths of a host are in a state.
+/// Returns the number of a host's paths in the given state.
 fn count(stage: &Stage<'_>, host: &str, state: &str) -> usize {
     let status = status(stage, host);
     let links = status["links"].as_array().unwrap();
@@ -45,7 +46,7 @@ fn all_paths_up(stage: &Stage<'_>) {
     stage.cluster.wait("all paths up", 30_000, all).unwrap();
 }
 
-/// Nobody was fenced, nobody else leads, and the address stayed where it was.
+/// Asserts that no node was fenced, the leader did not change and the address did not move.
 pub(crate) fn undisturbed(
     stage: &Stage<'_>,
     term: &serde_json::Value,
@@ -145,7 +146,7 @@ fn both_networks_lost_are_a_lost_host() {
     on_two_networks(|stage| {
         all_paths_up(stage);
         let active = stage.active();
-        // First one, for long enough that all has settled on the other; then that one, too.
+        // Cut one network and wait until traffic has moved to the other, then cut that one too.
         stage.lab.cut_from_hosts(&active).unwrap();
         let seen = || count(stage, &active, "down") == 2;
         stage.cluster.wait("paths down", 15_000, seen).unwrap();
@@ -200,7 +201,7 @@ fn a_second_network_is_added_while_all_runs() {
         }
         let writer = Writer::start(stage.lab.disk(&other).join("systole.sock"));
         for host in stage.lab.names() {
-            // The new network is to be the preferred one.
+            // Make the new network the preferred one.
             set(&host, &[svc(&host), lan(&host)]).unwrap();
         }
         all_paths_up(stage);
@@ -213,7 +214,7 @@ fn a_second_network_is_added_while_all_runs() {
                 "{link}"
             );
         }
-        // The old network alone is enough no more, and not needed either.
+        // The old network is no longer the only one, and can fail without effect.
         stage.lab.cut_from_hosts(&leader).unwrap();
         let seen = || count(stage, &leader, "down") == 2;
         stage.cluster.wait("paths down", 15_000, seen).unwrap();
@@ -221,7 +222,7 @@ fn a_second_network_is_added_while_all_runs() {
         undisturbed(stage, &term, &active, since_us);
         stage.lab.heal(&leader).unwrap();
         all_paths_up(stage);
-        // One is moved away from the first network altogether, and is there after a restart.
+        // Remove one node from the first network entirely, and check that the change is persisted.
         set(&other, &[svc(&other)]).unwrap();
         let written = writer.stop();
         println!(

@@ -1,4 +1,4 @@
-//! A report about the whole cluster, made on one host.
+//! A cluster-wide `crm_report`, run on one host.
 
 use crate::cluster::{Stage, on_stage_of};
 
@@ -15,7 +15,7 @@ fn every_host_adds_its_part_and_the_lost_one_is_named() {
         lab.crash("host3").unwrap();
         let dest = lab.disk("host1").join("whole").display().to_string();
         let program = lab.program().display().to_string();
-        // In place of ssh something that reaches nobody.
+        // Replace ssh with a command that always fails.
         let words = "crm_report -f @0 -d -e /bin/false --dest";
         let mut argv = vec![program.as_str()];
         argv.extend(words.split(' '));
@@ -32,14 +32,14 @@ fn every_host_adds_its_part_and_the_lost_one_is_named() {
         for host in ["host1", "host2"] {
             let cib = cat(&format!("{host}/cib.xml"));
             assert!(cib.contains("name=\"passwd\" value=\"****\""), "{cib}");
-            // Each asked its own daemon: the node's own file is only there.
+            // Each part comes from that host's daemon, because `node.toml` exists only there.
             let config = cat(&format!("{host}/node.toml"));
             assert!(config.contains(&format!("name = \"{host}\"")), "{config}");
         }
         let summary = cat("report.summary");
         assert!(summary.contains("Report of host1, host2,"), "{summary}");
         assert!(summary.contains("  host3: "), "{summary}");
-        // Nothing of it is left on the other host.
+        // No report files remain on the other host.
         let disk = lab.disk("host2").display().to_string();
         let left = cluster.run("host2", &["/bin/ls", &disk]).unwrap();
         assert!(!left.out.contains("report-"), "{}", left.out);

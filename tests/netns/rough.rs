@@ -1,4 +1,5 @@
-//! Cables that lose, delay and double what they carry: first that they do, then that a cluster lives with one.
+//! Network impairments (loss, delay, duplication): first that they work, then that a cluster
+//! tolerates them.
 
 use std::thread;
 use std::time::Duration;
@@ -21,9 +22,9 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ),
 ];
 
-/// The client's name in the laboratory.
+/// The client's host name in the lab.
 const CLIENT: &str = "client";
-/// The client asks 200 times in a second where it gets the processor when it wants it.
+/// Accepted probe rate. The client sends 200 per second if it gets enough CPU.
 const ASKED: std::ops::RangeInclusive<usize> = 80..=220;
 
 fn a_rough_cable_does_what_it_says() {
@@ -33,7 +34,7 @@ fn a_rough_cable_does_what_it_says() {
                 Some(how) => stage.lab.roughen(CLIENT, how, 1).unwrap(),
                 None => stage.lab.smooth(CLIENT).unwrap(),
             }
-            // Who is where is learnt anew by the switch.
+            // Wait for the bridge to relearn the MAC addresses.
             thread::sleep(Duration::from_millis(1500));
             let since_us = boot_us();
             thread::sleep(Duration::from_secs(2));
@@ -52,7 +53,7 @@ fn a_rough_cable_does_what_it_says() {
             twice * 10 > good * 11 && twice * 10 < good * 20,
             "{twice} of {good}"
         );
-        // A question and its answer are 60 bytes each, and more than half of this is for ARP.
+        // A probe and its reply are 60 bytes each, and ARP uses more than half of this rate.
         let narrow = answers_in_2_s(Some(Rough::Narrow { kbit: 30 }));
         assert!(narrow > 0 && narrow * 10 < good * 7, "{narrow} of {good}");
         let late_us = boot_us();
@@ -96,7 +97,7 @@ fn a_cluster_lives_with_a_rough_cable() {
             stage.lab.roughen(rough, how, 7).unwrap();
             thread::sleep(Duration::from_secs(6));
             stage.lab.smooth(rough).unwrap();
-            // Who hears too little of the others may be taken for dead.
+            // A node that misses too many heartbeats may be fenced.
             if !stage.lab.is_on(rough) {
                 let log = std::fs::read_to_string(stage.lab.log(&leader, "daemon")).unwrap();
                 let news = log.lines().filter(|line| !line.contains("nothing to do"));

@@ -1,4 +1,4 @@
-//! A secret is where its resource goes, and nowhere in the CIB.
+//! A secret is available on every node that runs its resource, and never appears in the CIB.
 
 use std::path::PathBuf;
 
@@ -30,7 +30,7 @@ fn a_secret_reaches_all_hosts_and_later_the_one_that_was_away() {
         lab.boot("host3").unwrap();
         cluster.start_daemon("host3").unwrap();
         cluster.await_all_online(30_000).unwrap();
-        // It is wanted there, and starts only with its secret.
+        // The resource prefers host3, and can start there only with its secret.
         let there = || {
             let status = cluster.crm("host1", &["resource", "status", "p"]);
             status.is_ok_and(|told| told.contains("running on: host3"))

@@ -1,4 +1,4 @@
-//! Real services on the hosts, started by their agents without a cluster: what the examples build on.
+//! The real services that the examples use, started directly by their agents without a cluster.
 
 use std::path::Path;
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ),
 ];
 
-/// Runs our agent with a parameter per word; it must succeed.
+/// Runs one of our agents with these parameters and asserts success.
 fn agent(lab: &Lab, host: &str, kind: &str, action: &str, parameters: &[(&str, &str)]) {
     let installed = lab.ocf_root().join("resource.d/systole").join(kind);
     let shipped = Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -1,5 +1,6 @@
-//! Fencing by a shared disk, with Debian's `sbd` and `fence_sbd` as they are. The disk is a loop device that all hosts see, and a
-//! file is the watchdog of a host: the scenario plays the hardware behind it.
+//! Shared-disk (SBD) fencing with Debian's unmodified `sbd` and `fence_sbd`. The disk is a loop
+//! device visible to all hosts. A file serves as a host's watchdog, and the scenario simulates the
+//! hardware behind it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,7 +21,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
 
 const SBD: &str = "/usr/sbin/sbd";
 
-/// A disk that is gone when nobody has it open any more.
+/// A loop device that is removed when it is last closed.
 struct SharedDisk {
     device: String,
     _open: fs::File,
@@ -63,7 +64,8 @@ fn output(program: &str, words: &[&str]) -> Result<String, String> {
     }
 }
 
-/// Waits as the hardware does, and cuts the power when nobody feeds the watchdog. Returns the moment at which that was due.
+/// Simulates the hardware watchdog: cuts power once keepalives stop. Returns the time at which the
+/// watchdog expired.
 fn play_watchdog(lab: &Lab, host: &str, dog: &Path) -> Mono {
     let number = |text: &str, name: &str| {
         let at = text.find(name)? + name.len();
@@ -91,7 +93,7 @@ fn cib(cluster: &Cluster<'_>) -> String {
         .map_or(String::new(), |output| output.out)
 }
 
-/// Starts the daemon of a host anew, with a watchdog and a slot on the disk.
+/// Restarts a host's daemon with a watchdog and an SBD slot.
 fn let_it_obey(cluster: &Cluster<'_>, host: &str, disk: &SharedDisk) -> PathBuf {
     let (config, dog) = (
         cluster.lab.disk(host).join("node.toml"),
@@ -141,7 +143,7 @@ fn ends_who_obeys_its_slot_and_nobody_else() {
         "{slots}"
     );
 
-    // Who does not read the disk is not shot through it.
+    // A node that does not monitor its slot cannot be fenced through the disk.
     let doctor = cluster.run(
         "host1",
         &[cluster.lab.bin().join("crm").to_str().unwrap(), "doctor"],
@@ -161,11 +163,11 @@ fn ends_who_obeys_its_slot_and_nobody_else() {
     );
     assert!(lab.is_on("host2"));
 
-    // A test is heard and taken away.
+    // A test message is received and cleared.
     disk.sbd(&["message", "host3", "test"]);
     assert!(disk.sbd(&["list"]).contains("host3\tclear"));
 
-    // Who reads it ends, and is dead when the agent says so.
+    // A node that monitors its slot self-fences, and is dead before the agent reports success.
     thread::scope(|scope| {
         let fence = scope.spawn(|| cluster.crm("host1", &["node", "fence", "host3"]));
         play_watchdog(&lab, "host3", &dog);
@@ -179,7 +181,7 @@ fn ends_who_obeys_its_slot_and_nobody_else() {
     );
     assert!(disk.sbd(&["list"]).contains("host3\treset"));
 
-    // The order was for the life before.
+    // The poison pill was for the previous incarnation and is ignored after the reboot.
     lab.boot("host3").unwrap();
     cluster.start_daemon("host3").unwrap();
     cluster.await_all_online(30_000).unwrap();
@@ -189,7 +191,8 @@ fn ends_who_obeys_its_slot_and_nobody_else() {
     let said = fs::read_to_string(&dog).unwrap();
     assert!(said.starts_with("timeout_ms=2000 "), "{said}");
 
-    // Without its disk it goes on as long as it is heard, and no longer than an order may take.
+    // Without its disk, the node keeps running while its peers hear it. Once isolated, it resets
+    // within the message timeout.
     fs::write(&disk.device, vec![0; 1 << 20]).unwrap();
     thread::sleep(Duration::from_secs(6));
     let fed = fs::read_to_string(&dog).unwrap();

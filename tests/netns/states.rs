@@ -1,4 +1,5 @@
-//! What people see of virtual servers and of a speaker, while real servers go and an outsider is master.
+//! Status output for virtual servers and a VRRP speaker, while real servers fail and an external
+//! router is master.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -26,7 +27,8 @@ fn shell(lab: &Lab, host: &str, line: &str) {
     assert_eq!(output.code, 0, "{line}: {}", output.err);
 }
 
-/// What a command of the crm shell prints, whatever its exit status is, once all of this is in it.
+/// Reruns a crm command until its output contains all of `expected`, ignoring the exit status, and
+/// returns the output.
 fn prints(cluster: &Cluster<'_>, lab: &Lab, words: &[&str], expected: &[&str]) -> String {
     let program = lab.program().display().to_string();
     let argv = [&[program.as_str(), "crm"], words].concat();
@@ -50,7 +52,7 @@ fn servers_are_seen_from_each_node() {
     let lab = lab(3);
     let cluster = Cluster::found(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();
-    // Nobody has the last address.
+    // No host has the address of the last real server.
     let config = "property stonith-enabled=false\n\
         primitive vip ocf:systole:IPaddr2 params ip=10.77.0.100 op monitor interval=5s\n\
         primitive web-lb ocf:systole:VirtualServer params address=\"10.77.0.100 80\" config=\"protocol TCP; delay_loop 0.5; retry 0; \
@@ -129,7 +131,7 @@ fn servers_are_seen_from_each_node() {
     assert_eq!(first["quorum"], false, "{first:#}");
     assert_eq!(first["servers"][0]["up"], false, "{first:#}");
 
-    // Work on a real server.
+    // Drain a real server for maintenance.
     shell(&lab, "host3", "nft delete table ip t");
     let drain = [
         "resource",
@@ -179,7 +181,7 @@ fn a_speaker_says_who_is_master() {
         &[", backup of 10.77.0.", " (priority 150, ours 100)"],
     );
 
-    // Both sides must have the same interval: it is said by whom, and how to heal it.
+    // The advert intervals must match. A mismatch is reported with the peer's address and the fix.
     let set = |name: &str, value: &str| {
         let words = ["resource", "param", "gw", "set", name, value];
         cluster.anywhere(&words).unwrap();

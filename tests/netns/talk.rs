@@ -1,4 +1,4 @@
-//! Open connections of the client, and who answers them.
+//! Long-lived client connections, and the host that serves each.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use systole::demo::lab::{CLIENT, Lab};
 
 const PYTHON: &str = "/usr/bin/python3";
 
-/// The client holds connections in groups, each with a name.
+/// A client that holds connections in named groups.
 pub(crate) struct Talk<'a> {
     lab: &'a Lab,
     program: String,
@@ -14,7 +14,8 @@ pub(crate) struct Talk<'a> {
 }
 
 impl<'a> Talk<'a> {
-    /// Has these hosts answer with their names on port 80. None, aloud, where the machine lacks what that needs.
+    /// Starts servers that reply with their host name on port 80. Reports a skip and returns `None`
+    /// if a prerequisite is missing.
     pub(crate) fn begin(lab: &'a Lab, servers: &[&str]) -> Option<Self> {
         for program in [PYTHON, "/usr/sbin/nft"] {
             if !std::path::Path::new(program).exists() {
@@ -52,12 +53,13 @@ impl<'a> Talk<'a> {
         output.out.trim().to_owned()
     }
 
-    /// Opens so many connections; who answers them: `host1=3 host2=1`.
+    /// Opens `count` connections and returns the number served by each host, as in
+    /// `host1=3 host2=1`.
     pub(crate) fn open(&self, group: &str, ip: &str, count: usize) -> String {
         self.tell(&["open", group, ip, &count.to_string()])
     }
 
-    /// Who answers them now.
+    /// Returns the hosts that currently serve a group's connections.
     pub(crate) fn ask(&self, group: &str) -> String {
         self.tell(&["ask", group])
     }

@@ -1,4 +1,5 @@
-//! Several speakers of one machine beside Debian's keepalived, and whom a speaker tells.
+//! VRRP sync groups (several speakers on one machine) alongside Debian's keepalived, and notify
+//! scripts.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -30,7 +31,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const IN: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 const OUT: Ipv4Addr = Ipv4Addr::new(10, 78, 0, 100);
 
-/// One speaker of a router with a leg in each network.
+/// Runs the agent for one speaker of a router that has an interface in each network.
 fn leg(lab: &Lab, action: &str, name: &str, more: &str) -> Output {
     let (nic, vrid, ip) = match name {
         "gw-in" => ("eth0", 51, IN),
@@ -83,7 +84,7 @@ fn all_are_master_or_none() {
     good(&leg(&lab, "start", "gw-out", "priority=150"));
     both_at(&lab, "host1", "the second one has come");
 
-    // One is in a fault, and so are both.
+    // A fault in one speaker puts both in the fault state.
     shell(&lab, "host1", "ip link set eth1 down");
     both_at(&lab, "host2", "one interface is down");
     let said = leg(&lab, "monitor", "gw-in", "priority=150");
@@ -96,11 +97,12 @@ fn all_are_master_or_none() {
     shell(&lab, "host1", "ip link set eth1 up");
     both_at(&lab, "host1", "it is up again");
 
-    // One is less than the other side, whose group leaves it, too, as it does not win both.
+    // One priority is below the peer's, but the peer's sync group stays backup because it does not
+    // win both elections.
     good(&leg(&lab, "reload-agent", "gw-out", "priority=50"));
     std::thread::sleep(6 * SECOND);
     both_at(&lab, "host1", "one priority is low");
-    // Where the other side has no group, one loses its election, and so do both.
+    // If the peer has no sync group, one of our speakers loses its election, and so both step down.
     lab.signal(&outsider, rustix::process::Signal::TERM)
         .unwrap();
     lab.ended(&outsider, 5 * SECOND).unwrap();
@@ -116,7 +118,7 @@ fn all_are_master_or_none() {
     good(&leg(&lab, "reload-agent", "gw-out", "priority=150"));
     both_at(&lab, "host1", "it is high again");
 
-    // One is gone without a word.
+    // One speaker dies without sending a final advert.
     shell(
         &lab,
         "host1",
@@ -130,7 +132,8 @@ fn all_are_master_or_none() {
     println!("held twice: {twice:?}");
 }
 
-/// A sync group of keepalived.conf, run by a cluster beside one that stays.
+/// A cluster runs a sync group imported from keepalived.conf, alongside a remaining keepalived
+/// router.
 fn a_cluster_moves_all() {
     if !has_partner() {
         return;
@@ -168,7 +171,8 @@ fn a_cluster_moves_all() {
     both_at(&lab, &others[0], "it was moved");
     cluster.anywhere(&["resource", "clear", "G-vrrp"]).unwrap();
 
-    // A router that stays and is greater has both; when it ends the cluster has them.
+    // An external router with a higher priority takes both addresses. When it stops, the cluster
+    // takes them back.
     let outsider = keepalived(&lab, CLIENT, &router(200));
     until("the cluster has none", 15 * SECOND, || {
         lab.holders(IN).is_empty() && lab.holders(OUT).is_empty()
@@ -209,7 +213,7 @@ fn closed_addresses_are_routed_through() {
     assert!(answers(&IN.to_string()), "now it is");
     good(&agent(&lab, "host1", "reload-agent", "gw", &ours(false)));
     assert!(!answers(&IN.to_string()));
-    // Also when the speaker can't do it any more.
+    // Stop removes the firewall rules even if the speaker is dead.
     shell(&lab, "host1", "kill -9 $(pgrep -f '[a]gent vrrp speak')");
     good(&agent(&lab, "host1", "stop", "gw", &ours(false)));
     assert_eq!(shell(&lab, "host1", "nft list tables"), "");
@@ -247,7 +251,7 @@ fn two_interfaces_have_the_same_number() {
     let master = || lab.holders(IN) == ["host1"] && lab.holders(OUT) == ["host1"];
     until("both are master", 8 * SECOND, master);
     assert_eq!(links(), both);
-    // The first one is gone, and the second one, which starts anew, still finds its own.
+    // With the first speaker gone, the restarted second one still finds its own interface.
     start("stop", "in");
     shell(&lab, "host1", "kill -9 $(pgrep -f '[a]gent vrrp speak')");
     start("start", "out");
@@ -260,7 +264,8 @@ fn two_interfaces_have_the_same_number() {
     assert_eq!(links(), [""; 0]);
 }
 
-/// The cluster has three members, and an outsider takes the address for a while.
+/// Notify scripts run on the node whose state changes, in a three-node cluster where an external
+/// router takes the address for a while.
 fn programs_hear_it_where_it_happens() {
     if !has_partner() {
         return;
@@ -315,7 +320,7 @@ fn programs_hear_it_where_it_happens() {
         .unwrap();
     hears(second, "BACKUP came MASTER BACKUP came MASTER");
     hears(&first, "BACKUP came MASTER BACKUP");
-    // The node leaves, and so its speaker stops.
+    // The node shuts down, which stops its speaker.
     cluster.systole(second, &["stop"]).unwrap();
     hears(second, "BACKUP came MASTER BACKUP came MASTER STOP");
 }

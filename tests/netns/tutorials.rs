@@ -1,5 +1,6 @@
-//! The pairs that tutorials about keepalived show most, taken through `crm import` and run: two machines, a witness as the importer
-//! advises, and a client that asks for a page all the time. Each loses its service once by its check, and once with the machine.
+//! The most common two-node setups from keepalived tutorials, converted with `crm import` and run
+//! with two nodes, a witness (as the importer recommends) and a client that continuously requests a
+//! page. Each setup fails over once on a failed check and once on a machine failure.
 //!
 //! ```text
 //!   client ---- host1, host2 (the pair), host3 (witness) ---- host4, host5 (real servers of the balancers)
@@ -42,7 +43,7 @@ fn shell(lab: &Lab, host: &str, line: &str) -> String {
     output.out
 }
 
-/// The laboratory, and a folder that all its hosts see; none where something is missing.
+/// Builds the lab, or returns `None` if a required program is missing.
 fn stage(hosts: u8, two_networks: bool) -> Option<Lab> {
     let programs = [
         "/usr/sbin/nginx",
@@ -57,7 +58,7 @@ fn stage(hosts: u8, two_networks: bool) -> Option<Lab> {
     Some(lab_of(hosts, two_networks))
 }
 
-/// A web server under any name that says which host it is on.
+/// Starts a web server under the given process name that responds with its host name.
 fn serve(lab: &Lab, host: &str, name: &str) -> Job {
     let program = lab.dir().join(name);
     if !program.exists() {
@@ -73,7 +74,8 @@ fn serve(lab: &Lab, host: &str, name: &str) -> Job {
     lab.start(host, name, &argv, &[]).unwrap()
 }
 
-/// Two hosts and a witness, with what `crm import` makes of a pair. The addresses of the tutorial become those of the laboratory.
+/// Builds two nodes and a witness, and imports a keepalived pair with its addresses replaced by the
+/// lab's.
 fn imported<'a>(lab: &'a Lab, pair: &str, changes: &[(&str, &str)]) -> Cluster<'a> {
     let members = |name: &str| match name {
         "host1" | "host2" => vec![lab.ip(name)],
@@ -90,7 +92,7 @@ fn imported<'a>(lab: &'a Lab, pair: &str, changes: &[(&str, &str)]) -> Cluster<'
     cluster.start_daemon("host3").unwrap();
     let both = || cluster.online("host1").len() == 2 && cluster.online("host2").len() == 2;
     cluster.wait("both hosts online", 30_000, both).unwrap();
-    // A leader that has just begun takes longer to know that another one's lease has run out.
+    // A newly elected leader takes longer to prove that another node's lease has expired.
     std::thread::sleep(10 * SECOND);
 
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/import/keepalived");
@@ -125,7 +127,7 @@ fn program(lab: &Lab, name: &str, text: &str) -> String {
     path.display().to_string()
 }
 
-/// A client that asks for a page again and again.
+/// A client that requests a page in a loop.
 struct Client<'a> {
     cluster: &'a Cluster<'a>,
     log: PathBuf,
@@ -147,7 +149,7 @@ impl<'a> Client<'a> {
         Self { cluster, log, what }
     }
 
-    /// When it got an answer, in milliseconds, and from whom.
+    /// Returns the time in milliseconds and the server of each response.
     fn heard(&self) -> Vec<(u64, String)> {
         let text = std::fs::read_to_string(&self.log).unwrap_or_default();
         let line = |line: &str| {
@@ -158,12 +160,12 @@ impl<'a> Client<'a> {
         all.filter(|(_, who)| who != "nobody").collect()
     }
 
-    /// Waits until one of these answers, and nobody else did for a while; which one.
+    /// Waits until the last few responses all come from one of these hosts, and returns that host.
     fn hears(&self, who: &[&str], limit: Duration) -> String {
         self.hears_after(0, who, limit)
     }
 
-    /// The same of what was heard after a moment.
+    /// Like `hears`, counting only responses after `after_ms`.
     fn hears_after(&self, after_ms: u64, who: &[&str], limit: Duration) -> String {
         let end = Instant::now() + limit;
         loop {
@@ -187,11 +189,12 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// What it saw when something was done: who answered then, and for how long nobody did.
+    /// Runs `act`, waits until one of `then` responds, and checks the outage. Returns the
+    /// responding host.
     fn sees(&self, event: &str, act: impl FnOnce(), then: &[&str], limit: Duration) -> String {
         let since = now_ms();
         act();
-        // An answer that was on its way is none.
+        // Ignore responses that were already in flight.
         let who = self.hears_after(now_ms() + 50, then, limit);
         let heard = self.heard();
         let mut before = since;
@@ -237,7 +240,7 @@ fn a_web_server_and_its_check() {
     let client = Client::of(&cluster, "nginx and a check", "10.77.0.100:80");
     client.hears(&["host1"], 30 * SECOND);
     let kill = || lab.signal(&first, Signal::KILL).unwrap();
-    // Three bad checks, two seconds apart.
+    // Failover takes three failed checks, two seconds apart.
     client.sees("nginx is killed", kill, &["host2"], 30 * SECOND);
     let back = || drop(serve(&lab, "host1", "nginx"));
     client.sees("nginx is back", back, &["host1"], 30 * SECOND);
@@ -245,7 +248,7 @@ fn a_web_server_and_its_check() {
     client.sees("the machine is lost", crash, &["host2"], 10 * SECOND);
 }
 
-/// What both kinds of balancers go through.
+/// Failures common to both kinds of load balancer.
 fn balanced(client: &Client<'_>, servers: [Job; 2]) {
     let lab = client.cluster.lab;
     let who = client.hears(&["host4", "host5"], 40 * SECOND);
@@ -255,7 +258,8 @@ fn balanced(client: &Client<'_>, servers: [Job; 2]) {
         (1, "host4")
     };
     let kill = || lab.signal(&servers[at], Signal::KILL).unwrap();
-    // The tutorial asks every 6 s, and three times more, 3 s apart. The client belongs to its server until then.
+    // The tutorial checks every 6 s and retries three times, 3 s apart. Until then, persistence
+    // keeps the client on its server.
     client.sees("its server is killed", kill, &[then], 25 * SECOND);
     let crash = || lab.crash("host1").unwrap();
     client.sees("the balancer is lost", crash, &[then], 10 * SECOND);
@@ -267,7 +271,7 @@ fn balancers_that_translate() {
         shell(&lab, host, "echo 1 > /proc/sys/net/ipv4/ip_forward");
     }
     let servers = ["host4", "host5"].map(|host| {
-        // They are behind the balancers, whose address is their gateway.
+        // The real servers are behind the balancers and use their address as the gateway.
         shell(
             &lab,
             host,
@@ -332,7 +336,8 @@ fn unicast_with_programs() {
     let Some(lab) = stage(3, false) else { return };
     for host in ["host1", "host2"] {
         serve(&lab, host, "nginx");
-        // Each host has a folder of its own here, and agents from that of another one run as the user for strangers.
+        // Make the file world-writable: each host has its own agent directory here, and an alert
+        // agent from another host's directory runs as the unprivileged user.
         shell(&lab, host, "touch /run/notified && chmod 666 /run/notified");
     }
     let notify = program(
@@ -361,7 +366,7 @@ fn unicast_with_programs() {
         );
     };
     told("host1", "master");
-    // There is no check but that of the interface.
+    // Only the interface is tracked; there is no other check.
     let cut = || lab.cut("host1").unwrap();
     client.sees("the cable is cut", cut, &["host2"], 30 * SECOND);
     told("host2", "master");
@@ -397,7 +402,7 @@ fn a_database_that_waits() {
     client.sees("its server is killed", kill, &[second], 20 * SECOND);
     assert_eq!(shell(&lab, &first, "cat /run/notified").trim(), "down");
     servers[at] = serve(&lab, &first, "mysqld");
-    // Who is back is waited for, for a minute.
+    // A recovered server takes over again only after a delay of one minute.
     std::thread::sleep(5 * SECOND);
     client.hears(&[second], SECOND);
     let crash = || lab.crash(second).unwrap();

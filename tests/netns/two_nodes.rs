@@ -1,4 +1,5 @@
-//! Two real daemons without a witness: power cuts, a cut cable, and one that starts alone.
+//! Two-node mode with real daemons and no witness: power cuts, a partition, and a node that starts
+//! alone.
 
 use std::thread;
 use std::time::Duration;
@@ -26,7 +27,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ),
 ];
 
-/// Two hosts in two-node mode, which have met.
+/// Runs `play` on two hosts in two-node mode, after they have seen each other.
 fn on_two(service_network: bool, play: impl FnOnce(&Stage<'_>)) {
     on_stage_of(2, service_network, |stage| {
         stage
@@ -38,7 +39,7 @@ fn on_two(service_network: bool, play: impl FnOnce(&Stage<'_>)) {
     });
 }
 
-/// Where a host stands, as it says itself.
+/// Returns the two-node phase that a host reports.
 fn phase(stage: &Stage<'_>, host: &str) -> String {
     let words = ["cluster", "status", "--json"];
     let text = stage.cluster.crm(host, &words).unwrap_or_default();
@@ -61,7 +62,7 @@ fn other(stage: &Stage<'_>, host: &str) -> String {
     names.into_iter().find(|name| name != host).unwrap()
 }
 
-/// It is switched on again, and both vote.
+/// Boots a host again and waits until both nodes vote.
 fn back(stage: &Stage<'_>, host: &str) {
     stage.lab.boot(host).unwrap();
     stage.lab.heal(host).unwrap();
@@ -100,7 +101,7 @@ fn either_may_lose_its_power() {
     });
 }
 
-/// Both still reach the client, and each other's power switch.
+/// In the partition, both nodes can still reach the client and each other's power switch.
 fn of_two_that_are_cut_one_goes_on() {
     on_two(true, |stage| {
         let active = stage.active();
@@ -165,7 +166,7 @@ fn one_that_starts_alone_waits() {
         stage.cluster.crm(first, &words).unwrap();
         assert_eq!(&stage.active(), first);
         back(stage, second);
-        // And both at once, without anybody's word.
+        // Both start at once, which needs no operator confirmation.
         all_off();
         for host in &names {
             stage.lab.boot(host).unwrap();

@@ -1,4 +1,5 @@
-//! Hosts of a released program get today's, one after the other, under a client that asks all the time and one that writes.
+//! Rolling upgrade from each released version to this build, with one client probing continuously
+//! and another writing.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +26,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ),
 ];
 
-/// What hosts run from now on when they run `name`.
+/// Points the hosts' command `name` at another binary.
 pub(crate) fn becomes(lab: &Lab, name: &str, program: &Path) {
     let link = lab.bin().join(name);
     std::fs::remove_file(&link).unwrap();
@@ -60,7 +61,7 @@ fn upgrade_from(commit: &str) {
     });
 }
 
-/// Who leads comes last, as whoever reads the manual does it.
+/// Upgrades all hosts, the leader last, as the manual recommends.
 fn replace_all(stage: &Stage<'_>) {
     becomes(stage.lab, "systole", &stage.lab.program());
     let leader = stage.leader();
@@ -72,7 +73,8 @@ fn replace_all(stage: &Stage<'_>) {
         stage.lab.ended(&daemon, Duration::from_secs(30)).unwrap();
         stage.cluster.start_daemon(host).unwrap();
         while stage.cluster.await_all_online(5_000).is_err() {
-            // A released leader may write that a node leaves after it has come back, and leave it so.
+            // A leader running a released version may record a node as leaving after it has
+            // rejoined, and never correct that.
             for id in 1..=3 {
                 let back = format!(r#"<node_state id="{id}" expected="member"/>"#);
                 let program = stage.lab.program().display().to_string();
@@ -85,7 +87,7 @@ fn replace_all(stage: &Stage<'_>) {
     await_our_level(stage.cluster);
 }
 
-/// Waits until the cluster uses everything that this release has.
+/// Waits until the cluster level reaches that of this release.
 pub(crate) fn await_our_level(cluster: &Cluster<'_>) {
     let risen = || {
         let words = ["cluster", "status", "--json"];
@@ -94,11 +96,12 @@ pub(crate) fn await_our_level(cluster: &Cluster<'_>) {
         status["more"]["level"]["now"] == Level::OURS.0
     };
     cluster.wait("the level", 30_000, risen).unwrap();
-    // Leases of the new kind take over from the old ones.
+    // Give the new kind of lease time to replace the old one.
     std::thread::sleep(Duration::from_secs(3));
 }
 
-/// Writes one option after the other through any host that answers; how many were acknowledged.
+/// Writes one property after another through each host in turn. Returns the number of acknowledged
+/// writes.
 fn write_on(stage: &Stage<'_>, program: &Path, end: &AtomicBool) -> usize {
     let program = program.display().to_string();
     let hosts = stage.lab.names();
@@ -135,6 +138,7 @@ fn check(stage: &Stage<'_>, written: usize) {
         silence.ms()
     );
     assert!(silence.ms() < 500.0, "{silence:?}\n{}", record.turns());
-    // It may move on and back within a moment, which a client can't tell from two hosts that answer; the hosts' kernels can.
+    // Use the kernels' record, because the client cannot distinguish a quick move and move back
+    // from two holders.
     assert_eq!(stage.lab.held_twice_us(stage.vip), 0, "{}", record.turns());
 }

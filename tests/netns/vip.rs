@@ -1,4 +1,5 @@
-//! The VIP agent on real interfaces: what it sets, what goes over the wire, what its monitor notices.
+//! The virtual IP agent on real interfaces: what it configures, what it sends, and what its monitor
+//! detects.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -155,7 +156,7 @@ fn monitor_notices_what_is_gone() {
         0
     );
     lab.heal("host1").unwrap();
-    // The kernel takes up to a second to notice a carrier.
+    // The kernel takes up to a second to detect a carrier.
     let until = Instant::now() + Duration::from_secs(5);
     while code(&lab, "host1", "monitor", vip) != 0 {
         assert!(Instant::now() < until, "the link is back, unnoticed");
@@ -220,7 +221,8 @@ fn ipv6() {
     assert_eq!(code(&lab, "host2", "stop", vip), 0);
 }
 
-/// Daemon and guard are killed at once, so nobody is left to stop the address. It ends all the same.
+/// The daemon and the guard are both killed, so no process can stop the address. It still expires
+/// with its lease.
 fn lease_ends_with_its_node() {
     let lab = lab(3);
     let cluster = Cluster::found(&lab, None).unwrap();

@@ -1,4 +1,4 @@
-//! Four hosts, three of which vote: a voter that is gone for good is replaced.
+//! Four hosts with three voters: a permanently lost voter is replaced by the learner.
 
 use crate::cluster::{Stage, on_stage_of};
 
@@ -7,7 +7,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
     a_learner_votes_for_one_that_is_gone,
 )];
 
-/// Who votes, by number, as a host knows it.
+/// Returns the node IDs of the voters, according to a host.
 fn voters(stage: &Stage<'_>, host: &str) -> Vec<u64> {
     let words = ["cluster", "status", "--json"];
     let text = stage.cluster.crm(host, &words).unwrap_or_default();
@@ -42,7 +42,7 @@ fn a_learner_votes_for_one_that_is_gone() {
         let status = stage.cluster.crm("host1", &["cluster", "status"]).unwrap();
         assert!(status.contains("3 host3 (learner)"), "{status}");
         assert!(status.contains("4 host4 (voter)"), "{status}");
-        // The next loss is survived, too.
+        // The cluster also survives the next failure.
         stage.lab.crash("host2").unwrap();
         anywhere(&["node", "attribute", "host1", "set", "still", "here"]);
     });

@@ -1,5 +1,5 @@
-//! The speaker `ocf:systole:vrrp` beside Debian's keepalived: who answers a client that asks every 5 ms, and who has the address by the
-//! kernel's own record.
+//! The `ocf:systole:vrrp` speaker alongside Debian's keepalived. Observed by a client that probes
+//! every 5 ms, and by the kernels' record of which host holds the address.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -33,7 +33,7 @@ const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 const KEEPALIVED: &str = "/usr/sbin/keepalived";
 const SECOND: Duration = Duration::from_secs(1);
 
-/// False, aloud, where there is nobody to speak with.
+/// Whether keepalived is installed. Reports a skip if not.
 pub(crate) fn has_partner() -> bool {
     let is_here = Path::new(KEEPALIVED).exists();
     if !is_here {
@@ -46,7 +46,7 @@ pub(crate) fn agent(lab: &Lab, host: &str, action: &str, name: &str, parameters:
     let mut env = vec![
         ("HA_RSCTMP".to_owned(), "/run/resource-agents".to_owned()),
         ("OCF_RESOURCE_INSTANCE".to_owned(), name.to_owned()),
-        // Tools of the cluster are looked for beside the program first.
+        // Cluster tools are looked up next to the binary first.
         (
             "PATH".to_owned(),
             format!(
@@ -96,7 +96,7 @@ fn theirs(priority: u8, more: &str) -> String {
     )
 }
 
-/// Asks the address every 5 ms who it is.
+/// Starts probing the address every 5 ms, and returns a function that reads the record.
 fn ask_always(lab: &Lab) -> impl Fn() -> Record {
     let file = lab.log(CLIENT, "prober");
     let program = lab.bin().join("systole");
@@ -120,7 +120,7 @@ pub(crate) fn until(what: &str, limit: Duration, mut is_so: impl FnMut() -> bool
     }
 }
 
-/// Waits until this host answers and has the address alone; for how long nobody answered meanwhile.
+/// Waits until `host` replies and is the only holder. Returns the outage in milliseconds.
 fn answered_by(
     lab: &Lab,
     record: &dyn Fn() -> Record,
@@ -166,7 +166,8 @@ fn takes_turns() {
         7
     );
 
-    // Without preemption a lower master is left alone; a reload changes that without a new speaker.
+    // Without preemption, a lower-priority master stays. A reload enables preemption without
+    // restarting the speaker.
     done(&lab, "host1", "start", &ours(150, "; preempt=false"));
     std::thread::sleep(5 * SECOND);
     assert_eq!(lab.holders(VIP), ["host2"]);
@@ -193,13 +194,15 @@ fn takes_turns() {
         "the skew is 414 ms, not {silence}"
     );
 
-    // Two have it for a moment in each preemption, which VRRP begins before the other has let go.
+    // Both hosts briefly hold the address in each preemption, because VRRP takes it before the old
+    // master releases it.
     let twice = lab.held_twice(VIP);
     println!("held twice: {twice:?}");
     assert!(twice.iter().all(|t| t.for_us < 200_000), "{twice:?}");
 }
 
-/// Each way to sign, to sum and to send at once, with a virtual router of its own.
+/// Tests every authentication, checksum and transport variant at once, each with its own virtual
+/// router.
 fn speaks_each_dialect() {
     if !has_partner() {
         return;
@@ -315,7 +318,7 @@ fn silent_master_keeps_its_address() {
     let said = done(&lab, "host1", "monitor", &ours(90, "; auth_pass=theirs"));
     assert!(said.out.starts_with("backup of 10.77.0.2"), "{}", said.out);
 
-    // Both processes killed at once: nobody speaks, and the address is still there.
+    // Kill both keepalived processes: adverts stop, but the address stays configured.
     shell(&lab, "host2", "kill -9 $(pidof keepalived)");
     std::thread::sleep(6 * SECOND);
     assert_eq!(lab.holders(VIP), ["host2"]);
@@ -352,7 +355,7 @@ fn cut_link_heals() {
     lab.heal("host1").unwrap();
     answered_by(&lab, &record, "host1", before, "our cable is back");
 
-    // Their machine is lost without a word.
+    // The peer's machine crashes without sending a final advert.
     let before = now();
     lab.crash("host2").unwrap();
     std::thread::sleep(5 * SECOND);
@@ -389,7 +392,7 @@ fn frozen_speaker_lets_go() {
         agent(&lab, "host1", "monitor", "gw", &ours(150, "")).code,
         7
     );
-    // What somebody else has set is not ours to take.
+    // The agent must not take over an address that was configured by something else.
     shell(&lab, "host1", &format!("ip address add {VIP}/24 dev eth0"));
     let refused = agent(&lab, "host1", "start", "gw", &ours(150, ""));
     assert_eq!(refused.code, 1);
@@ -399,13 +402,14 @@ fn frozen_speaker_lets_go() {
     );
 }
 
-/// As the cluster does it: drop there, then master at once here, before an outsider notices.
+/// Migrates as the cluster does: release on the source and become master on the target immediately,
+/// before an external router notices.
 fn moves_within_the_cluster() {
     if !has_partner() {
         return;
     }
     let lab = lab(3);
-    // Attributes are the cluster's; here a directory that all hosts see is one.
+    // Fake the cluster's node attributes with a directory shared by all hosts.
     let tools = lab.dir().join("tools");
     std::fs::create_dir_all(&tools).unwrap();
     let tool = tools.join("attrd_updater");
@@ -420,7 +424,7 @@ fn moves_within_the_cluster() {
 
     let record = ask_always(&lab);
     let now = systole::clock::boot_us;
-    // A program that takes its time holds nobody up.
+    // A slow notify script does not delay the migration.
     let slow = ours(150, "; notify_backup=/bin/sleep 4");
     done(&lab, "host1", "start", &slow);
     answered_by(&lab, &record, "host1", now(), "we are master");
@@ -454,7 +458,8 @@ fn clients_keep_the_virtual_mac() {
         let before = now();
         done(&lab, host, "start", &parameters);
         answered_by(&lab, &record, host, before, "with a virtual MAC");
-        // The machine talks to the client, too, and must not do so in the name of the address.
+        // The host also sends its own traffic to the client, which must not overwrite the virtual
+        // MAC for the address.
         std::thread::sleep(2 * SECOND);
         let neighbour = learnt();
         assert!(neighbour.contains("00:00:5e:00:01:33"), "{neighbour}");
@@ -465,7 +470,8 @@ fn clients_keep_the_virtual_mac() {
     }
 }
 
-/// Real daemons move the speaker while an outsider listens: it hears no farewell, and gets no chance.
+/// Real daemons move the speaker while an external router listens. It receives no priority-0 advert
+/// and never takes over.
 fn is_moved_by_a_cluster() {
     if !has_partner() {
         return;

@@ -1,4 +1,5 @@
-//! A client that writes all the time through one daemon, and remembers what was acknowledged and when.
+//! A client that writes continuously through one daemon and records the acknowledgements and their
+//! times.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,26 +12,26 @@ use systole::rpc::{AdminAnswer, AdminRequest, Client};
 use systole::xml::Element;
 use uuid::Uuid;
 
-/// What it did.
+/// Results of a writer.
 pub(crate) struct Written {
     pub(crate) acknowledged: u64,
-    /// Without an answer, or refused.
+    /// Writes that were rejected or got no response.
     pub(crate) failed: Vec<String>,
-    /// The longest time from one acknowledgement to the next, and when it began, counted from the start.
+    /// Longest gap between acknowledgements, and its start relative to the writer's start.
     pub(crate) gap: Duration,
     pub(crate) gap_at: Duration,
-    /// What the counter in the CIB says at the end.
+    /// Final value of the counter in the CIB.
     pub(crate) counted: u64,
 }
 
-/// It writes.
+/// A running writer.
 pub(crate) struct Writer {
     end: Arc<AtomicBool>,
     thread: JoinHandle<Written>,
 }
 
 impl Writer {
-    /// Through the daemon with this socket.
+    /// Starts writing through the daemon at this socket.
     pub(crate) fn start(socket: PathBuf) -> Self {
         let end = Arc::new(AtomicBool::new(false));
         let ended = Arc::clone(&end);
@@ -44,7 +45,7 @@ impl Writer {
         Self { end, thread }
     }
 
-    /// Its last write has been answered.
+    /// Stops after the last write has been answered, and returns the results.
     pub(crate) fn stop(self) -> Written {
         self.end.store(true, Ordering::SeqCst);
         self.thread.join().unwrap()
@@ -60,7 +61,7 @@ fn step(value: &str) -> Box<Command> {
         .with("id", "writer")
         .with_child(pair);
     let mut command = Command::modify("crm_config", set).or_create();
-    // Applied again, a step would be counted again.
+    // Use an increment, so that a write that is applied twice is counted twice.
     command.flags.score = true;
     Box::new(command)
 }

@@ -1,31 +1,32 @@
-//! Debian's crmsh as the other reader and writer. It works on shadow files, so one process does many cases; it names
-//! each line that it reads, so what it says is kept by case, and when it breaks, the rest is given to a new one.
+//! Driver for Debian's crmsh, the other side of the round trips. One process handles many cases,
+//! using shadow files. crmsh echoes each input line, which attributes its output to cases. If it
+//! crashes, a new process handles the remaining cases.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Where the distribution puts it: our own shell may be called `crm`, too.
+/// Absolute path of the distribution's crmsh, because our own shell may also be called `crm`.
 const PROGRAM: &str = "/usr/sbin/crm";
 
-/// The folder where crmsh and its files live during a test.
+/// Working directory for crmsh and its files during a test.
 pub(crate) struct Crmsh {
     folder: tempfile::TempDir,
 }
 
-/// What crmsh is to do with a CIB.
+/// A command for crmsh to run on a CIB.
 pub(crate) struct Job<'a> {
-    /// The case.
+    /// Name of the case.
     pub(crate) name: &'a str,
-    /// The CIB to begin with.
+    /// Initial CIB.
     pub(crate) cib: String,
-    /// A command of the level `configure`.
+    /// Command at the `configure` level.
     pub(crate) command: String,
 }
 
 impl Crmsh {
-    /// Nothing when it is not installed here.
+    /// Returns `None` if crmsh is not installed.
     pub(crate) fn find() -> Option<Crmsh> {
         let said = command(PROGRAM).arg("--version").output().ok()?;
         let text = String::from_utf8_lossy(&said.stdout).into_owned();
@@ -36,12 +37,12 @@ impl Crmsh {
         })
     }
 
-    /// A file of this test.
+    /// Returns the path of a file in the working directory.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
-    /// The CIB of a case as it is now.
+    /// Returns the current CIB of a case.
     pub(crate) fn cib(&self, name: &str) -> String {
         fs::read_to_string(self.shadow(name)).unwrap_or_default()
     }
@@ -50,7 +51,7 @@ impl Crmsh {
         self.path("shadows").join(format!("shadow.{name}"))
     }
 
-    /// Do all of it; what was said, by case.
+    /// Runs all jobs and returns the output for each case.
     pub(crate) fn run(&self, jobs: &[Job<'_>]) -> BTreeMap<String, String> {
         fs::create_dir_all(self.path("shadows")).expect("a folder for the CIBs");
         for job in jobs {
@@ -65,7 +66,7 @@ impl Crmsh {
         said
     }
 
-    /// One process, up to where it breaks; how many cases it began.
+    /// Runs one crmsh process until it finishes or crashes. Returns the number of cases it started.
     fn session(&self, jobs: &[Job<'_>], said: &mut BTreeMap<String, String>) -> usize {
         let mut script = String::new();
         for job in jobs {
@@ -82,7 +83,7 @@ impl Crmsh {
         let ended = command(PROGRAM)
             .args(["-R", "-F", "-f"])
             .arg(&file)
-            // It may leave files where it works.
+            // crmsh may leave files in its working directory.
             .current_dir(self.folder.path())
             .env("HOME", self.folder.path())
             .env("CIB_shadow_dir", self.path("shadows"))
@@ -113,7 +114,8 @@ impl Crmsh {
     }
 }
 
-/// A program with the distribution's own tools first, and nothing of a cluster that may be there.
+/// Returns a command that uses the distribution's tools and ignores any CIB selected in the
+/// environment.
 #[expect(
     clippy::disallowed_methods,
     reason = "a test may start what it compares with"

@@ -1,5 +1,6 @@
-//! Configurations as vendors' guides write them (`guides/`), loaded statement by statement by Debian's crmsh and by us: both come to
-//! the same. Agents that are not installed here are forced in, as crmsh's `-F` does.
+//! Configurations from vendor guides (`guides/`), loaded statement by statement by Debian's crmsh
+//! and by our shell. Both must produce the same result. Agents that are not installed are forced
+//! with `-F`.
 
 use std::fs;
 use std::io::Write;
@@ -11,7 +12,7 @@ use libtest_mimic::Trial;
 use crate::crmsh::{Crmsh, Job};
 use crate::{compared, empty_like};
 
-/// One test for each file.
+/// Returns one test per file.
 pub(crate) fn trials(crmsh: &Crmsh) -> Vec<Trial> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/round_trips/guides");
     let entries = fs::read_dir(folder)
@@ -46,7 +47,7 @@ pub(crate) fn trials(crmsh: &Crmsh) -> Vec<Trial> {
     guides.into_iter().map(trial).collect()
 }
 
-/// Its name and its statements, a line each.
+/// Returns a guide's name and its statements, one per line.
 fn read(path: &Path) -> (String, Vec<String>) {
     let text = fs::read_to_string(path).expect("a guide");
     let lines = text.lines().filter(|line| !line.starts_with('#'));
@@ -56,7 +57,7 @@ fn read(path: &Path) -> (String, Vec<String>) {
     (name.into_owned(), statements.map(str::to_owned).collect())
 }
 
-/// One statement for our shell; what it says.
+/// Runs one statement in our shell and returns its standard error.
 #[expect(
     clippy::disallowed_methods,
     reason = "the test starts the program as a person does"

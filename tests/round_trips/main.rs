@@ -1,11 +1,13 @@
-//! Our shell and Debian's crmsh read each other's language, over the recorded configurations: what crmsh saves is loaded
-//! by us, and what we save is loaded by crmsh, each time to the configuration that it came from. Both also load what vendors' guides
-//! tell people to type (`guides.rs`).
+//! Round trips between our shell and Debian's crmsh over the recorded configurations. We load what
+//! crmsh saves and crmsh loads what we save, and each must reproduce the original configuration.
+//! Both also load the commands from vendor guides (`guides.rs`).
 //!
-//! Every twentieth case is tried; `SYSTOLE_ROUND_TRIPS=all` tries all of them (some minutes), and `SYSTOLE_ROUND_TRIPS=A,B`
-//! those two. crmsh 4.4.1 breaks on a bundle of podman, so those are given to both sides as docker's. `known-gaps.txt` lists the
-//! directions of cases that do not come back, `CASE DIRECTION  # REASON`: a case that fails without being listed fails
-//! the run, and so does a listed one that comes back.
+//! Every twentieth case is run by default. `SYSTOLE_ROUND_TRIPS=all` runs all of them (several
+//! minutes), and `SYSTOLE_ROUND_TRIPS=A,B` runs those two. crmsh 4.4.1 crashes on podman bundles,
+//! so both sides get them as docker bundles.
+//!
+//! `known-gaps.txt` lists the known failures as `CASE DIRECTION  # REASON`. An unlisted failure
+//! fails the run, and so does a listed case that passes.
 
 mod crmsh;
 #[path = "../support/fixtures.rs"]
@@ -25,7 +27,7 @@ use systole::xml::{self, Element, Limits};
 /// Both directions.
 const DIRECTIONS: [&str; 2] = ["from-crmsh", "to-crmsh"];
 
-/// Only so many of the cases are tried where nobody asks for all.
+/// By default, one in this many cases is run.
 const SAMPLE: usize = 20;
 
 fn main() -> ExitCode {
@@ -84,10 +86,10 @@ fn main() -> ExitCode {
     libtest_mimic::run(&arguments, trials).exit_code()
 }
 
-/// By case, whether the same comes back, else what differs and what was said on the way.
+/// Result of each case. An error holds the differences and both shells' output.
 type Found = BTreeMap<String, Result<(), String>>;
 
-/// What crmsh saves, loaded by us into an empty CIB.
+/// Saves with crmsh and loads the result into an empty CIB with our shell.
 fn from_crmsh(crmsh: &Crmsh, cases: &[(String, String)]) -> Found {
     let file = |name: &str| crmsh.path(&format!("{name}.from.crm"));
     let jobs: Vec<Job<'_>> = cases
@@ -119,7 +121,7 @@ fn from_crmsh(crmsh: &Crmsh, cases: &[(String, String)]) -> Found {
     each.collect()
 }
 
-/// What we save, loaded by crmsh into an empty CIB.
+/// Saves with our shell and loads the result into an empty CIB with crmsh.
 fn to_crmsh(crmsh: &Crmsh, cases: &[(String, String)]) -> Found {
     let file = |name: &str| crmsh.path(&format!("{name}.to.crm"));
     for (name, cib) in cases {
@@ -148,7 +150,7 @@ fn to_crmsh(crmsh: &Crmsh, cases: &[(String, String)]) -> Found {
     each.collect()
 }
 
-/// Our shell on a CIB file; what it says when it is not content.
+/// Runs our shell on a CIB file and returns its standard error.
 #[expect(
     clippy::disallowed_methods,
     reason = "the test starts the program as a person does"
@@ -164,7 +166,7 @@ fn ours(cib: &Path, words: &[&str]) -> String {
     String::from_utf8_lossy(&ended.stderr).into_owned()
 }
 
-/// A CIB of the same schema with an empty configuration.
+/// Returns a CIB with the same schema and an empty configuration.
 fn empty_like(cib: &str) -> String {
     let schema = parsed(cib).and_then(|cib| cib.get("validate-with").map(str::to_owned));
     let schema = schema.unwrap_or_else(|| "pacemaker-3.9".to_owned());
@@ -178,7 +180,7 @@ fn parsed(text: &str) -> Option<Element> {
     xml::parse(text, &Limits::CIB).ok()
 }
 
-/// Whether both have the same configuration, else what differs.
+/// Compares two configurations and returns the differences as an error.
 fn compared(before: &str, after: &str) -> Result<(), String> {
     let configuration = |text: &str| {
         let root = parsed(text);
@@ -193,7 +195,8 @@ fn compared(before: &str, after: &str) -> Result<(), String> {
     }
 }
 
-/// Name and CIB of every recorded case, by name. What is no XML has nothing to be the same as.
+/// Returns the name and CIB of every recorded case, sorted by name. Skips inputs that are not valid
+/// XML.
 fn cases(folder: &Path) -> Vec<(String, String)> {
     let entries = fs::read_dir(folder.join("xml")).expect("the folder of inputs");
     let mut found: Vec<(String, String)> = entries
@@ -215,7 +218,7 @@ fn gaps_path() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/round_trips/known-gaps.txt")
 }
 
-/// The listed cases and directions, with their reasons.
+/// Returns the listed cases and directions, with their reasons.
 fn gaps() -> BTreeMap<(String, String), String> {
     let text = fs::read_to_string(gaps_path()).unwrap_or_default();
     let mut found = BTreeMap::new();
@@ -231,7 +234,7 @@ fn gaps() -> BTreeMap<(String, String), String> {
     found
 }
 
-/// Write the list anew; reasons that are known stay.
+/// Rewrites the list, keeping the known reasons.
 fn write_gaps(found: &[Found; 2]) {
     let known = gaps();
     let header = fs::read_to_string(gaps_path()).unwrap_or_default();

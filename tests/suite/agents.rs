@@ -1,6 +1,6 @@
-//! Agents as they are, under our executor: our own ones, and Debian's `resource-agents` unchanged.
+//! Runs real agents under our executor: our own, and Debian's unmodified `resource-agents`.
 //!
-//! What this machine cannot do is skipped aloud; with `CI=true` it fails instead.
+//! Tests that this machine cannot run are reported as skipped, or fail with `CI=true`.
 
 mod keepalived;
 
@@ -13,10 +13,10 @@ use systole::executor::{Invocation, Outcome};
 use systole::process::{self, How};
 use systole::terms::{AgentName, NodeName};
 
-/// For what never ends: a machine that is busy gets all the time that it needs.
+/// Timeout for hung processes. It is generous, so that a busy machine does not cause failures.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// A place for agents in a directory that goes away with it.
+/// An agent environment in a temporary directory.
 struct Lab {
     place: Place,
     dir: tempfile::TempDir,
@@ -76,7 +76,7 @@ impl Lab {
         assert_eq!(outcome.rc.0, rc, "{agent} {task}: {outcome:?}");
     }
 
-    /// The life that every agent must be able to live, twice, with actions repeated.
+    /// Runs the standard OCF lifecycle twice, repeating actions to check idempotence.
     async fn life(&self, agent: &str, params: &[(&str, &str)]) {
         for _ in 0..2 {
             for (task, rc) in [
@@ -94,7 +94,7 @@ impl Lab {
         self.expect(agent, "monitor", params, 7).await;
     }
 
-    /// A fence agent: lines on standard input, exit status.
+    /// Runs a fence agent with `input` on standard input and returns its exit status.
     async fn fence(&self, agent: &str, input: &str) -> i32 {
         let program = self.place.own_agents.join("fence").join(agent);
         let mut spec = process::Spec::new(program).env("PATH", "/usr/bin:/bin");
@@ -128,7 +128,7 @@ fn swap_sbin(program: &Path) -> PathBuf {
     Path::new("/usr/sbin").join(program.file_name().expect("a name"))
 }
 
-/// Says aloud that something is not tested here.
+/// Reports a test as skipped. Fails in CI.
 fn skip(what: &str) {
     assert!(
         std::env::var("CI").as_deref() != Ok("true"),
@@ -137,7 +137,8 @@ fn skip(what: &str) {
     eprintln!("SKIPPED: {what}");
 }
 
-/// Runs a test in its own network and mount namespace, on a thread of its own. Agents are forked by that thread.
+/// Runs a test on a new thread with its own network and mount namespace. Agents are forked by that
+/// thread.
 fn in_namespaces(test: impl AsyncFnOnce(Lab) + Send + 'static) {
     use nix::mount::{MsFlags, mount};
     use nix::sched::{CloneFlags, unshare};
@@ -187,7 +188,7 @@ async fn own_dummy() {
 }
 
 #[tokio::test]
-async fn own_agents_stand_in_for_missing_ones() {
+async fn own_agents_are_the_fallback_for_missing_ones() {
     let mut lab = Lab::new();
     lab.place.ocf_root = lab.dir.path().join("nothing");
     lab.life("ocf:heartbeat:Dummy", &[]).await;
@@ -238,7 +239,7 @@ async fn own_counter() {
     let file = lab.path("count");
     let params = [("file", file.as_str()), ("period", "0.02")];
     lab.life(agent, &params).await;
-    // Started and stopped at once it may not have counted yet.
+    // If it was stopped right after starting, it may not have counted yet.
     let count = || {
         let text = std::fs::read_to_string(&file).unwrap_or_default();
         text.split(' ')
@@ -251,10 +252,10 @@ async fn own_counter() {
         count() > Some(before.unwrap_or(0) + 3)
     })
     .await;
-    // Somebody else writes: that is a conflict, and the monitor sees it.
+    // A second writer is a conflict, which the monitor detects.
     until("two writers are noticed", async || {
-        // As a whole: between two halves of a write the counter would find an empty file, and say so. And again and again:
-        // one write can fall between the counter's look and its own.
+        // Write atomically, or the counter could see an empty file and report that instead. Repeat,
+        // because a single write can fall between the counter's read and its write.
         let whole = lab.path("count.other");
         std::fs::write(&whole, "5 somebody/1\n").expect("writable");
         std::fs::rename(&whole, &file).expect("renamed");
@@ -265,7 +266,7 @@ async fn own_counter() {
     assert!(conflict.expect("it says so").contains("somebody/1"));
 }
 
-/// Waits for an event; the bound is for what never happens, not for a machine that is slow.
+/// Waits for a condition. The timeout is meant to catch hangs, not slow machines.
 async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
     for _ in 0..6000 {
         if is_so().await {
@@ -276,9 +277,9 @@ async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
     panic!("waited in vain: {what}");
 }
 
-/// A start that fails leaves nothing behind that the stop after it would not find.
+/// A failed start must not leave a process that the following stop cannot find.
 #[tokio::test]
-async fn own_counter_counts_nothing_when_its_name_cannot_be_written() {
+async fn own_counter_does_not_run_when_its_pid_file_cannot_be_written() {
     let lab = Lab::new();
     let agent = "ocf:systole:counter";
     let file = lab.path("count");
@@ -290,9 +291,9 @@ async fn own_counter_counts_nothing_when_its_name_cannot_be_written() {
         .find(|path| path.extension().is_some_and(|end| end == "pid"))
         .expect("its name is written down");
     lab.expect(agent, "stop", &params, 0).await;
-    // Started and stopped at once it may not have counted yet.
+    // If it was stopped right after starting, it may not have counted yet.
     let before = std::fs::read_to_string(&file).unwrap_or_default();
-    // As on a full disk: it can be opened, and takes nothing.
+    // Simulate a full disk: the file can be opened, but writes fail.
     std::os::unix::fs::symlink("/dev/full", &pid_file).expect("a link");
     lab.expect(agent, "start", &params, 1).await;
     lab.expect(agent, "stop", &params, 0).await;
@@ -357,7 +358,7 @@ async fn own_fence_agents() {
     let spec = process::Spec::new("/bin/sleep").arg("1000");
     let victim = tokio::spawn(process::run(spec, std::future::pending()));
     let pid = loop {
-        // The one child of ours that sleeps for so long.
+        // Find our only `sleep` child process.
         let own = std::process::id().to_string();
         let found = std::fs::read_dir("/proc")
             .expect("proc")
@@ -520,7 +521,7 @@ fn postgres_bin() -> Option<String> {
     bins.max().map(|bin| bin.display().to_string())
 }
 
-/// A program that is called as one of the cluster's tools, and writes down how.
+/// Installs a stub for a cluster tool that logs its arguments.
 fn written_down(path: &Path, log: &Path) {
     use std::os::unix::fs::PermissionsExt;
     let script = format!("#!/bin/sh\necho \"$*\" >> {}\n", log.display());
@@ -534,7 +535,7 @@ fn lines(log: &Path) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn own_check_keeps_an_attribute() {
+async fn own_check_maintains_a_node_attribute() {
     let lab = Lab::new();
     let agent = "ocf:systole:check";
     let log = lab.dir.path().join("log");
@@ -553,7 +554,7 @@ async fn own_check_keeps_an_attribute() {
     lab.expect(agent, "start", &params, 0).await;
     std::fs::remove_file(&file).expect("it is there");
     for _ in 0..3 {
-        // What it is told is no failure of its own.
+        // A failing check is not a failure of the resource itself.
         lab.expect(agent, "monitor", &params, 0).await;
     }
     std::fs::write(&file, "").expect("writable");
@@ -574,7 +575,7 @@ async fn own_check_keeps_an_attribute() {
 }
 
 #[tokio::test]
-async fn own_notify_calls_what_keepalived_would_call() {
+async fn own_notify_calls_scripts_like_keepalived() {
     let lab = Lab::new();
     let log = lab.dir.path().join("log");
     let told = lab.dir.path().join("told");
@@ -628,9 +629,9 @@ async fn own_notify_calls_what_keepalived_would_call() {
     );
 }
 
-/// A machine gets its agents from the package, before any daemon has started there.
+/// The package must install the agents, because they are needed before any daemon has started.
 #[test]
-fn packages_hold_each_agent_that_is_the_program_itself() {
+fn packages_link_every_built_in_agent() {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/packages/build");
     let text = std::fs::read_to_string(script).expect("the script that builds packages");
     let line = text

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use crate::one_node::Node;
 
 #[test]
-fn attributes_are_dampened_private_counted_and_found_by_pattern() {
+fn attributes_support_dampening_private_increments_and_patterns() {
     let node = Node::start();
     let updater = |line: &str| node.ok(&format!("attrd_updater {line}"));
     let in_cib = |name: &str| {
@@ -21,7 +21,7 @@ fn attributes_are_dampened_private_counted_and_found_by_pattern() {
             .map(|rest| rest.split('"').next().expect("a value").to_owned())
     };
 
-    // Without dampening: in the CIB when the tool ends.
+    // Without dampening, the value is in the CIB when the tool exits.
     updater("-n plain -U 1");
     assert_eq!(in_cib("plain").as_deref(), Some("1"));
     assert_eq!(
@@ -32,7 +32,7 @@ fn attributes_are_dampened_private_counted_and_found_by_pattern() {
     updater("-n plain -U value+=5");
     assert_eq!(in_cib("plain").as_deref(), Some("7"));
 
-    // Many at once.
+    // Batch update.
     updater("-n gone -U 1");
     let lines = node.home().join("lines");
     std::fs::write(&lines, "gone\nfirst=1\nlast=two=2\n").expect("writable");
@@ -46,7 +46,7 @@ fn attributes_are_dampened_private_counted_and_found_by_pattern() {
     eventually(|| in_cib("first").as_deref() == Some("1"));
     eventually(|| in_cib("gone").is_none());
 
-    // With it: known at once, in the CIB later.
+    // With dampening, the value can be queried immediately and reaches the CIB later.
     let begun = Instant::now();
     updater("-n damp -d 3s -U 1");
     updater("-n damp -U 2");
@@ -65,7 +65,7 @@ fn attributes_are_dampened_private_counted_and_found_by_pattern() {
     assert!(begun.elapsed() >= Duration::from_secs(3));
     assert_eq!(in_cib("damp").as_deref(), Some("2"));
 
-    // A long one is written when all are asked for, or when the dampening changes.
+    // A pending value is written on refresh, or when the dampening changes.
     updater("-n long -d 1h -U 1");
     assert_eq!(in_cib("long"), None);
     updater("-R");
@@ -96,14 +96,14 @@ fn attributes_are_dampened_private_counted_and_found_by_pattern() {
     assert_eq!(node.refused("attrd_updater -n never -Q").0, 105);
     assert_eq!(node.refused("attrd_updater -n a -U 1 -N nobody").0, 105);
 
-    // What the other tools write is the same attribute.
+    // The other tools write the same attributes.
     node.ok("crm_attribute -n plain -N n1 -l reboot -v 11");
     assert!(updater("-n plain -Q").contains("value=\"11\""));
     node.ok("crm node status-attr n1 delete plain");
     assert_eq!(in_cib("plain"), None);
     node.ok("crm_attribute --promotion r -N n1 -v 5");
     assert_eq!(in_cib("master-r").as_deref(), Some("5"));
-    // Counted where it is written.
+    // Increments are evaluated where the value is written.
     updater("-n fail-count-x#start_0 -U value++");
     updater("-n fail-count-x#start_0 -U value++");
     assert!(updater("-n fail-count-x#start_0 -Q").contains("value=\"2\""));
@@ -117,15 +117,15 @@ fn eventually(true_at_last: impl Fn() -> bool) {
     }
 }
 
-/// A script as people have them: it writes what it is told to the file that it was given.
+/// A typical alert script, which appends each event to its recipient file.
 const SCRIPT: &str = "#!/bin/sh\n\
     echo \"$CRM_alert_kind $CRM_alert_node $CRM_alert_rsc$CRM_alert_attribute_name $CRM_alert_task \
     $CRM_alert_rc $CRM_alert_target_rc $CRM_alert_desc$CRM_alert_attribute_value $color\" >> \"$CRM_alert_recipient\"\n";
 
 #[test]
-fn an_alert_script_hears_of_a_start_and_of_a_selected_attribute() {
+fn alert_script_receives_start_and_selected_attribute() {
     let node = Node::start();
-    // Whoever runs alert agents here, the daemon's user or another one, can reach these.
+    // Make these accessible to the user that runs alert agents, which may not be the daemon's.
     let place = node.dir.path().join("alerts");
     std::fs::create_dir(&place).expect("a directory");
     for (path, mode) in [(node.dir.path(), 0o755), (place.as_path(), 0o777)] {
@@ -155,7 +155,7 @@ fn an_alert_script_hears_of_a_start_and_of_a_selected_attribute() {
     node.ok("crm configure property stonith-enabled=false");
     let begun = Instant::now();
     node.ok("crm -w configure primitive d ocf:systole:Dummy op monitor interval=10s");
-    // An agent that never ends delays nothing; it is killed after 30 s.
+    // A hanging alert agent delays nothing, and is killed after 30 s.
     assert!(begun.elapsed() < Duration::from_secs(25));
     node.ok("attrd_updater -n ping -U 5");
     node.ok("attrd_updater -n pong -U 5");
@@ -165,7 +165,7 @@ fn an_alert_script_hears_of_a_start_and_of_a_selected_attribute() {
     };
     eventually(|| says("resource n1 d start 0 0 OK red"));
     eventually(|| says("attribute n1 ping    5 "));
-    // The probe found what it expected, and nobody asked for the other attribute.
+    // No alert for the probe with the expected result, or for the attribute that was not selected.
     let text = std::fs::read_to_string(&heard).expect("it was written");
     assert!(!text.contains(" d monitor 7"), "{text}");
     assert!(!text.contains("pong"), "{text}");

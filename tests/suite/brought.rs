@@ -1,8 +1,8 @@
-//! Files that people bring, each small and standing for a whole kind: they lie in `shared/inputs` beside the project, with a
-//! program that looks at what becomes of them.
+//! Checks that user-supplied input files keep their meaning. Each sample is small and represents a
+//! class of inputs. They are in `shared/inputs` next to the project, together with the checker.
 
 #[test]
-fn files_that_people_bring_mean_what_they_meant() {
+fn sample_user_inputs_keep_their_meaning() {
     let Some(check) = crate::fixtures::shared("inputs/check") else {
         return;
     };

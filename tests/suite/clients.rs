@@ -1,5 +1,5 @@
-//! What clients of Pacemaker's tools look for in an answer, and people in the environment: the program itself is called as they
-//! call it, by the names of tools.
+//! Output and environment handling that clients of Pacemaker's tools rely on. The binary is invoked
+//! as they invoke it, under the tools' names.
 
 #![allow(
     clippy::disallowed_methods,
@@ -17,7 +17,7 @@ const CIB: &str = r#"<cib validate-with="pacemaker-3.9" crm_feature_set="3.16.1"
 <configuration><crm_config/><nodes/><resources><primitive id="a" class="ocf" provider="systole" type="Dummy"/></resources>
 <constraints/></configuration><status/></cib>"#;
 
-/// A machine with a CIB in a file, and agents of its own.
+/// A test environment with a CIB file and its own agents.
 struct Machine {
     folder: tempfile::TempDir,
 }
@@ -38,7 +38,7 @@ impl Machine {
         self.folder.path().join(name)
     }
 
-    /// An agent that anybody may run.
+    /// Installs a world-executable agent.
     fn agent(&self, name: &str, text: &str) {
         let path = self.at(name);
         fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
@@ -46,7 +46,7 @@ impl Machine {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("it is ours");
     }
 
-    /// Call a tool; more environment comes first, as `NAME=VALUE`.
+    /// Runs a tool. Leading `NAME=VALUE` arguments set environment variables.
     fn call(&self, line: &str) -> Output {
         let mut words = line.split(' ').peekable();
         let mut environment = Vec::new();
@@ -73,7 +73,7 @@ impl Machine {
 }
 
 #[test]
-fn a_copy_is_worked_on_by_its_name() {
+fn shadow_cib_is_selected_by_name() {
     let machine = Machine::new();
     machine.said("crm cib new trial");
     machine.said("crm -c trial configure rename a b");
@@ -87,7 +87,7 @@ fn a_copy_is_worked_on_by_its_name() {
 }
 
 #[test]
-fn the_copy_in_use_is_reset_without_force() {
+fn active_shadow_cib_is_reset_without_force() {
     let machine = Machine::new();
     machine.said("crm_shadow -b --create one");
     machine.said("crm_shadow -b --create two");
@@ -98,7 +98,7 @@ fn the_copy_in_use_is_reset_without_force() {
 }
 
 #[test]
-fn what_another_schema_let_through_holds_up_no_change() {
+fn content_valid_in_another_schema_does_not_block_changes() {
     let machine = Machine::new();
     let create = "cibadmin -C -o crm_config -X <cluster_property_set/>";
     let create = create.replace("/>", "\tid='o'/>");
@@ -117,17 +117,17 @@ fn what_another_schema_let_through_holds_up_no_change() {
     assert_eq!(with("acls", &role("/cib/configuration/")), Some(0));
     let itself = "<rsc_colocation id='c' rsc='a' with-rsc='a' score='1'/>";
     assert_eq!(with("constraints", itself), Some(0));
-    // What Pacemaker would refuse, too.
+    // Pacemaker would reject this too.
     let stranger = "<rsc_colocation id='c' rsc='a' with-rsc='z' score='1'/>";
     assert_eq!(with("constraints", stranger), Some(78));
-    // What is new has to be right.
+    // New content is validated strictly.
     fs::write(machine.at("cib.xml"), CIB).expect("a file");
     let new = machine.said("crm configure role r read xpath:/cib/");
     assert!(new.contains("XPath"), "{new}");
 }
 
 #[test]
-fn a_short_name_means_the_agent_that_others_ship() {
+fn short_agent_name_resolves_to_the_third_party_agent() {
     let machine = Machine::new();
     let agents =
         |provider: &str| machine.said(&format!("crm_resource --list-agents ocf:{provider}"));
@@ -165,7 +165,7 @@ esac
 }
 
 #[test]
-fn all_that_an_agent_wrote_is_in_the_answer() {
+fn validation_output_includes_all_agent_output() {
     let machine = Machine::new();
     let agent =
         "#!/bin/sh\necho looked\necho 'no such <address>' >&2\nexit ${OCF_RESKEY_code:-0}\n";
@@ -187,7 +187,7 @@ fn all_that_an_agent_wrote_is_in_the_answer() {
 }
 
 #[test]
-fn an_answer_repeats_the_call() {
+fn xml_output_includes_the_request() {
     let machine = Machine::new();
     let said = machine.said("crm_mon --one-shot --output-as=xml");
     let program = machine.at("tools").join("crm_mon");

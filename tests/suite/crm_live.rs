@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::one_node::{self, Node};
 
 #[test]
-fn commands_reach_the_cluster_and_come_true() {
+fn shell_commands_take_effect_in_the_cluster() {
     let node = Node::start();
     let file = node.dir.path().join("cluster.crm");
     let text = "property stonith-enabled=false\n\
@@ -25,11 +25,11 @@ fn commands_reach_the_cluster_and_come_true() {
     assert!(status.contains("  * Votes: n1\n"), "{status}");
     assert!(status.contains("  * Protection: lease (n1)\n"), "{status}");
     assert!(!status.contains("Troubles:"), "{status}");
-    // The node says how new it is.
+    // The node reports its feature set.
     let detail = node.ok("crm_mon -1R");
     assert!(detail.contains(", feature set 3."), "{detail}");
 
-    // Past transitions are counted back from the newest, as the crm shell does.
+    // Negative transition numbers count back from the newest, as in crmsh.
     let before = node.ok("crm history transition -1");
     assert!(before.starts_with("pe-input-"), "{before}");
     let changed = node.ok("crm history diff -1 live");
@@ -40,7 +40,7 @@ fn commands_reach_the_cluster_and_come_true() {
     );
     assert!(node.ok("crm help resource").contains("move"));
 
-    // A timeout that changes is taken over by the monitors that run, once.
+    // Running monitors pick up a changed timeout, once.
     node.ok("crm -w configure op_defaults timeout=33s");
 
     node.ok("crm -w resource stop d");
@@ -107,7 +107,7 @@ fn commands_reach_the_cluster_and_come_true() {
 }
 
 #[test]
-fn what_is_left_of_a_deleted_resource_can_be_cleaned_up() {
+fn history_of_a_deleted_resource_can_be_cleaned_up() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false stop-orphan-resources=false");
     node.ok("crm -w configure primitive gone ocf:systole:Dummy");
@@ -121,7 +121,7 @@ fn what_is_left_of_a_deleted_resource_can_be_cleaned_up() {
     assert!(code == 105 && told.contains("no resource"), "{told}");
 }
 
-/// That it runs nowhere is said on standard error, as Pacemaker's does.
+/// Asserts that `d` is reported as not running, on standard error as in Pacemaker.
 fn nowhere(node: &Node) {
     let told = node.run(&["crm_resource", "-W", "-r", "d"]);
     assert!(told.status.success() && told.stdout.is_empty(), "{told:?}");
@@ -193,7 +193,7 @@ fn crm_resource_works_on_a_running_cluster() {
     node.ok("crm_resource --wait");
     assert_eq!(node.ok("crm_resource -W -r d -Q"), "n1\n");
 
-    // A count that was set by hand goes, too.
+    // A manually set fail count can be deleted too.
     node.ok("crm resource failcount d set n1 3");
     assert!(
         node.ok("crm resource failcount d show n1")
@@ -224,11 +224,12 @@ fn crm_resource_works_on_a_running_cluster() {
 }
 
 #[test]
-fn a_page_is_kept_in_the_background_and_whoever_asked_for_it_goes_on() {
+fn daemonized_crm_mon_detaches_and_updates_its_output_file() {
     let node = Node::start();
     let path = |name: &str| node.dir.path().join(name).display().to_string();
     let (page, pid) = (path("page.xml"), path("pid"));
-    // Standard output is read to its end here, which comes only when nobody holds it any more.
+    // This reads standard output to EOF, so it returns only if the background process has closed
+    // it.
     let line = format!("crm_mon -d -i 1 --output-as=xml --output-to={page} -p {pid}");
     assert_eq!(node.ok(&line), "");
     let pid: i32 = std::fs::read_to_string(pid)
@@ -254,7 +255,7 @@ fn a_page_is_kept_in_the_background_and_whoever_asked_for_it_goes_on() {
 }
 
 #[test]
-fn what_was_done_is_kept_explained_and_replayed() {
+fn transitions_are_archived_explained_and_replayed() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm -w configure primitive d ocf:systole:Dummy op monitor interval=10s");
@@ -265,7 +266,7 @@ fn what_was_done_is_kept_explained_and_replayed() {
     };
     let started = |line: &serde_json::Value| line["summary"].to_string().contains("Start d (n1)");
     let end = Instant::now() + Duration::from_secs(10);
-    // It is written beside the transition, not before it.
+    // The input is archived concurrently with the transition, not before it.
     let line = loop {
         if node.run(&["crm", "history"]).status.success()
             && let Some(line) = history().into_iter().find(started)
@@ -283,7 +284,7 @@ fn what_was_done_is_kept_explained_and_replayed() {
         "{told}"
     );
 
-    // What happened, in its order, from what the cluster itself records.
+    // The events appear in order, based on the cluster's own records.
     let log = node.ok("crm history log d");
     let at = |what: &str| {
         log.find(what)
@@ -304,7 +305,7 @@ fn what_was_done_is_kept_explained_and_replayed() {
     let actions = graph.matches("<synapse").count();
     assert_eq!(Some(actions as u64), line["actions"].as_u64());
 
-    // None are kept any more when none are wanted.
+    // A limit of 0 disables archiving.
     node.ok("crm -w configure property pe-input-series-max=0");
     let before = history().len();
     node.ok("crm -w resource stop d");
@@ -314,7 +315,7 @@ fn what_was_done_is_kept_explained_and_replayed() {
     assert!(code != 0 && told.contains("crm history lists"), "{told}");
 }
 
-/// What `/proc` says of a process's memory, in KiB.
+/// Returns a memory field from `/proc/PID/status`, in KiB.
 fn memory_kib(pid: rustix::process::Pid, what: &str) -> u64 {
     let path = format!("/proc/{}/status", pid.as_raw_nonzero());
     let status = std::fs::read_to_string(path).expect("it lives");
@@ -324,7 +325,7 @@ fn memory_kib(pid: rustix::process::Pid, what: &str) -> u64 {
 }
 
 #[test]
-fn a_guard_with_a_watchdog_keeps_its_program_in_memory_and_little_else() {
+fn guard_with_watchdog_locks_its_code_in_memory_and_little_else() {
     if !rustix::process::geteuid().is_root() {
         eprintln!("SKIPPED: only root may lock memory");
         return;
@@ -345,12 +346,12 @@ fn a_guard_with_a_watchdog_keeps_its_program_in_memory_and_little_else() {
     }
     let resident = memory_kib(guard, "VmRSS");
     assert!(resident >= program, "{resident} KiB of {program} are there");
-    // Constants and libraries are about as much again.
+    // Constants and libraries take about as much again.
     let most = 2 * program + 64 * 1024;
     assert!(resident < most, "{resident} KiB for a program of {program}");
 }
 
-/// An agent whose error message has colours for a terminal, which XML can't hold.
+/// An agent whose error message contains terminal colour codes, which XML cannot represent.
 const COLOURS: &str = r#"#!/bin/sh
 case "$1" in
 meta-data) echo '<resource-agent name="colours"><version>1</version><parameters/><actions><action name="start" timeout="20s"/>
@@ -361,7 +362,7 @@ esac
 "#;
 
 #[test]
-fn an_error_message_with_colours_is_recorded_and_the_daemon_starts_again() {
+fn exit_reason_with_colour_codes_is_recorded_and_daemon_restarts() {
     let mut node = Node::start();
     let agents = node.home().join("agents/ocf/test");
     std::fs::create_dir_all(&agents).expect("writable");
@@ -382,6 +383,6 @@ fn an_error_message_with_colours_is_recorded_and_the_daemon_starts_again() {
     node.daemon = one_node::spawn(&node.home());
     node.wait_until_ready();
     assert!(node.ok("crm configure show").contains("primitive c "));
-    // The fail count outlives the restart, so the start is not tried again.
+    // The fail count survives the restart, so the start is not retried.
     assert!(node.ok("crm_mon -1f").contains("fail-count=1000000"));
 }

@@ -1,4 +1,4 @@
-//! Changes looked at before they are made, and taken back after: against one real daemon on loopback.
+//! Previewing and rolling back changes, against one real daemon on loopback.
 
 #![expect(
     clippy::disallowed_methods,
@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 use crate::one_node::{self, Node, SYSTOLE};
 
 impl Node {
-    /// The daemon ends as if its machine had.
+    /// Kills the daemon, simulating a machine crash.
     fn kill(&mut self) {
         self.daemon.kill().expect("it runs");
         self.daemon.wait().expect("it ends");
     }
 
-    /// The daemon leaves, unless it is gone already, and starts again.
+    /// Stops the daemon gracefully if it is still running, and starts it again.
     fn restart(&mut self) {
         if self.daemon.try_wait().expect("a child").is_none() {
             let pid = rustix::process::Pid::from_child(&self.daemon);
@@ -29,7 +29,7 @@ impl Node {
         self.wait_until_ready();
     }
 
-    /// A command that asks something.
+    /// Starts a command that prompts for confirmation.
     fn ask(&self, line: &str) -> Asked {
         let child = Command::new(SYSTOLE)
             .args(line.split(' '))
@@ -44,7 +44,7 @@ impl Node {
         Asked { child, said }
     }
 
-    /// Exit code and all that it says when it gets this answer.
+    /// Runs a command, answers its prompt, and returns its exit code and output.
     fn answered(&self, line: &str, answer: &str) -> (i32, String) {
         let mut asked = self.ask(line);
         asked.wait_for("Do it?");
@@ -52,7 +52,7 @@ impl Node {
     }
 }
 
-/// A command that waits for an answer.
+/// A command that is waiting at a prompt.
 struct Asked {
     child: Child,
     said: String,
@@ -80,7 +80,7 @@ impl Asked {
     }
 }
 
-/// Waits until this is so.
+/// Waits until a condition holds.
 fn until(what: &str, mut so: impl FnMut() -> bool) {
     let end = Instant::now() + Duration::from_secs(20);
     while !so() {
@@ -94,14 +94,14 @@ fn values(text: &str) -> serde_json::Value {
 }
 
 #[test]
-fn the_history_names_who_and_why_and_leads_back() {
+fn change_log_records_author_and_comment_and_supports_rollback() {
     let mut node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     node.ok(
         "crm -w --comment first configure primitive d ocf:systole:Dummy op monitor interval=10s",
     );
     node.ok("crm -w resource stop d");
-    // What is no configuration is no change of it.
+    // A status update is not a configuration change.
     node.ok("crm_attribute -t status -N n1 -n x -v 1");
 
     let log = values(&node.ok("crm cib log --json"));
@@ -126,7 +126,7 @@ fn the_history_names_who_and_why_and_leads_back() {
     let (code, told) = node.refused("crm cib show 9999");
     assert!(code == 105 && told.contains("crm cib log"), "{code} {told}");
 
-    // The whole daemon starts again: nothing is forgotten.
+    // The log survives a daemon restart.
     let before = node.ok("crm cib log --json");
     node.restart();
     assert_eq!(node.ok("crm cib log --json"), before);
@@ -144,7 +144,7 @@ fn the_history_names_who_and_why_and_leads_back() {
 }
 
 #[test]
-fn the_last_change_is_taken_back_and_then_the_one_before() {
+fn repeated_undo_reverts_successive_changes() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm configure primitive d ocf:systole:Dummy op monitor interval=10s");
@@ -177,7 +177,7 @@ fn the_last_change_is_taken_back_and_then_the_one_before() {
 }
 
 #[test]
-fn a_secret_is_kept_by_the_daemon_and_a_copy_is_there_to_try_things_on() {
+fn daemon_stores_secrets_and_cib_copy_allows_offline_changes() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     node.ok(
@@ -194,7 +194,7 @@ fn a_secret_is_kept_by_the_daemon_and_a_copy_is_there_to_try_things_on() {
 
     let (code, told) = node.refused("crm configure delete d");
     assert!(code == 107 && told.contains("runs on n1"), "{code} {told}");
-    // By a copy nothing runs.
+    // Nothing runs from a copy of the CIB, so the deletion is allowed there.
     let copy = node.dir.path().join("copy.xml");
     std::fs::write(&copy, node.ok("cibadmin -Q")).expect("a file");
     node.ok(&format!("crm -c {} configure delete d", copy.display()));
@@ -204,7 +204,7 @@ fn a_secret_is_kept_by_the_daemon_and_a_copy_is_there_to_try_things_on() {
 }
 
 #[test]
-fn a_change_is_shown_before_and_refused_when_it_is_not_safe() {
+fn change_is_previewed_and_rejected_if_unsafe() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm -w configure primitive d ocf:systole:Dummy op monitor interval=10s");
@@ -229,7 +229,7 @@ fn a_change_is_shown_before_and_refused_when_it_is_not_safe() {
     );
     assert!(node.ok("crm resource status d").contains("running on: n1"));
 
-    // Somebody else is faster.
+    // Another client changes the configuration first.
     let mut asked = node.ask(&format!("{apply} --ask"));
     asked.wait_for("Do it?");
     node.ok("crm -w configure primitive f ocf:systole:Dummy");
@@ -239,7 +239,7 @@ fn a_change_is_shown_before_and_refused_when_it_is_not_safe() {
         "{code} {told}"
     );
 
-    // In a file of commands, a commit takes the same words, and asks nobody.
+    // In a script, `commit` takes the same options and does not prompt.
     let script = node.dir.path().join("script.crm");
     let lines =
         "configure\nprimitive g ocf:systole:Dummy\ncommit --dry-run\nup\nconfigure commit force\n";
@@ -260,7 +260,7 @@ fn a_change_is_shown_before_and_refused_when_it_is_not_safe() {
 }
 
 #[test]
-fn what_nobody_confirms_is_taken_back_also_by_a_daemon_that_started_meanwhile() {
+fn unconfirmed_change_is_rolled_back_even_after_daemon_restart() {
     let mut node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     let file = node.dir.path().join("d.crm");
@@ -297,7 +297,7 @@ fn what_nobody_confirms_is_taken_back_also_by_a_daemon_that_started_meanwhile() 
 }
 
 #[test]
-fn a_ban_ends_by_itself_and_says_who_asked_for_it() {
+fn timed_ban_expires_and_shows_its_author() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm -w configure primitive d ocf:systole:Dummy op monitor interval=10s");
@@ -328,7 +328,7 @@ fn a_ban_ends_by_itself_and_says_who_asked_for_it() {
 }
 
 #[test]
-fn a_drill_tells_what_is_lost_and_is_done_only_when_it_is_meant() {
+fn drill_reports_losses_and_runs_only_when_confirmed() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm -w configure primitive d ocf:systole:Dummy op monitor interval=10s");
@@ -361,12 +361,12 @@ fn a_drill_tells_what_is_lost_and_is_done_only_when_it_is_meant() {
         told.contains("d  IT DID NOT COME BACK (expected for good)"),
         "{told}"
     );
-    // It was let in again, and all is as before.
+    // The node is back online and the resource runs as before.
     assert!(node.ok("crm resource status d").contains("running on: n1"));
 }
 
 #[test]
-fn a_doctor_finds_what_the_machine_and_the_configuration_lack() {
+fn doctor_finds_missing_agent_and_monitor() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     assert_eq!(node.run(&["crm", "doctor"]).status.code(), Some(0));

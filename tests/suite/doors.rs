@@ -1,5 +1,5 @@
-//! Every way in which a configuration enters a running cluster: each brings it from the schema that it names to the newest one, takes
-//! what can't be read for what is not set, and refuses what is not valid.
+//! Every entry point for a configuration into a running cluster must upgrade it from its declared
+//! schema to the latest one, treat unparsable values as unset, and reject invalid content.
 
 #![expect(
     clippy::disallowed_methods,
@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use crate::one_node::{Node, SYSTOLE};
 
-/// A CIB of an older cluster, newer than what was written by doors before. `operation` says how something is watched.
+/// Returns a CIB in an old schema, with an epoch above those used for earlier entry points.
+/// `operation` holds the monitor's attributes.
 fn old(door: usize, operation: &str) -> String {
     let epoch = 9 + door;
     format!(
@@ -61,9 +62,9 @@ impl Cluster {
 }
 
 #[test]
-fn every_door_upgrades_and_checks() {
+fn every_entry_point_upgrades_and_validates() {
     let cluster = Cluster(Node::start());
-    // From the second level on all members take the same text.
+    // From cluster level 2 on, all members accept the same documents.
     let end = Instant::now() + Duration::from_secs(30);
     while cluster.level() < 2 {
         assert!(Instant::now() < end, "the level does not rise");
@@ -106,7 +107,7 @@ fn every_door_upgrades_and_checks() {
             assert!(now.contains(part), "{door}: {part} is not in {now}");
         }
     }
-    // What was so once may be so again.
+    // A configuration that was accepted once can be restored by a rollback.
     let log = cluster.ok("crm cib log --json");
     let log: serde_json::Value = serde_json::from_str(&log).expect("JSON");
     let newest = log.as_array().and_then(|all| all.last());

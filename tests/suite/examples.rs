@@ -1,6 +1,6 @@
-//! Every file of `cib-examples/`, loaded as a reader of it does: it is taken without a word, all that it describes starts,
-//! and goes on when a machine is emptied or lost. What is right follows from the file itself: from its groups,
-//! colocations, orders and clones.
+//! Loads every file in `cib-examples/` as a user would. It must load without warnings, start all
+//! its resources, and recover when a node is put in standby or lost. The expected results are
+//! derived from the file's own groups, colocations, orderings and clones.
 
 #![allow(
     clippy::unwrap_used,
@@ -17,7 +17,7 @@ use systole::xml::{self, Element, Limits, write};
 
 use crate::one_node::SYSTOLE;
 
-/// What complains of an agent that this machine does not have, and of nothing else.
+/// Text that identifies the message about an agent that is not installed.
 const NO_AGENT: &str = "there is no agent ";
 
 struct Example {
@@ -45,7 +45,8 @@ impl Example {
         self.text.contains(" stonith:")
     }
 
-    /// The clusters to try it in: the machines that its fence devices know, or else two, and three.
+    /// Returns the node sets to test with: the hosts that its fence devices list, or else two and
+    /// three nodes.
     fn clusters(&self) -> Vec<Vec<String>> {
         let mut known: Vec<String> = Vec::new();
         for word in self.text.split([' ', '\n']) {
@@ -63,14 +64,14 @@ impl Example {
     }
 }
 
-/// A CIB in a file, and the program at work on it.
+/// A simulated cluster in a CIB file.
 struct Cluster {
     example: String,
     folder: tempfile::TempDir,
 }
 
 impl Cluster {
-    /// Machines that run nothing, with quorum.
+    /// Creates a quorate cluster without resources.
     fn empty(example: &Example, hosts: &[String]) -> Self {
         let (mut nodes, mut status) = (Element::new("nodes"), Element::new("status"));
         for (at, host) in hosts.iter().enumerate() {
@@ -104,7 +105,7 @@ impl Cluster {
         };
         cluster.write(&cib);
         if !example.has_fence_devices() {
-            // As its first lines say.
+            // As the example's header instructs.
             cluster.quiet("crm configure property stonith-enabled=false");
         }
         cluster
@@ -132,7 +133,7 @@ impl Cluster {
             .unwrap()
     }
 
-    /// Runs what has to succeed without a word.
+    /// Runs a command that must succeed without output.
     fn quiet(&self, line: &str) {
         let output = self.run(line);
         let said = said(&output);
@@ -141,7 +142,7 @@ impl Cluster {
         assert!(said.is_empty(), "{name}: {line}: {said}");
     }
 
-    /// Loads the example; the only complaint may be of agents that are not installed here.
+    /// Loads the example. Only messages about agents that are not installed are allowed.
     fn load(&self, example: &Example) {
         let load = format!("crm configure load update {}", example.path.display());
         let first = self.run(&load);
@@ -157,7 +158,7 @@ impl Cluster {
         }
     }
 
-    /// Sets the scores by which the agents of promotable clones say whom they would promote: the later machine.
+    /// Sets promotion scores as the agents of promotable clones would, preferring later nodes.
     fn agents_want_promotion(&self) {
         let mut cib = self.cib();
         let clones: Vec<Element> = cib.descendants().filter(is_promotable).cloned().collect();
@@ -178,7 +179,7 @@ impl Cluster {
         self.write(&cib);
     }
 
-    /// Lets the simulation do what the cluster would, and keeps what becomes of it.
+    /// Simulates the transition and saves the resulting CIB.
     fn play(&self, event: &str) -> Seen {
         let file = self.file();
         let file = file.display();
@@ -189,7 +190,7 @@ impl Cluster {
     }
 }
 
-/// All that a command said, on either stream.
+/// Returns a command's standard output and standard error.
 fn said(output: &Output) -> String {
     let text = [&output.stdout[..], &output.stderr[..]].concat();
     String::from_utf8(text).unwrap()
@@ -202,16 +203,16 @@ struct Place {
     host: String,
 }
 
-/// Something that was done, in its turn.
+/// An executed action.
 #[derive(Debug)]
 struct Done {
     op: String,
-    /// A resource, or the machine that is fenced.
+    /// The resource, or the fenced node.
     what: String,
     host: String,
 }
 
-/// What a simulation did, and what runs where after it.
+/// The actions of a simulation and the resulting placement.
 #[derive(Debug)]
 struct Seen {
     done: Vec<Done>,
@@ -252,7 +253,7 @@ impl Seen {
         Self { done, places }
     }
 
-    /// Where any of these runs, in this role if one is asked for.
+    /// Returns the hosts that run any of these resources, in `role` if given.
     fn hosts(&self, resources: &[String], role: Option<&str>) -> Vec<&str> {
         let plays = |is: &str| role.is_none_or(|role| role == "Started" || role == is);
         let here = self
@@ -262,7 +263,7 @@ impl Seen {
         here.map(|place| place.host.as_str()).collect()
     }
 
-    /// The machine that runs the most.
+    /// Returns the node that runs the most resources.
     fn busiest(&self) -> String {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for place in &self.places {
@@ -273,12 +274,12 @@ impl Seen {
     }
 }
 
-/// The name of a clone's resource, whichever instance it is.
+/// Strips the clone instance number from a resource ID.
 fn without_number(rsc: &str) -> String {
     rsc.split(':').next().unwrap().to_owned()
 }
 
-/// The primitives of a resource, in their order.
+/// Returns the primitives of a resource, in order.
 fn primitives(rsc: &Element) -> Vec<String> {
     let found = rsc.descendants().filter(|it| it.is("primitive"));
     found.map(|it| it.id().unwrap().to_owned()).collect()
@@ -296,11 +297,11 @@ fn is_promotable(rsc: &&Element) -> bool {
     rsc.is("clone") && meta(rsc, "promotable") == Some("true")
 }
 
-/// One thing comes before another, wherever both are done.
+/// An ordering between two actions, which applies if both are executed.
 struct Order {
     first: (String, Vec<String>),
     then: (String, Vec<String>),
-    /// Two clones that interleave wait for each other on each machine by itself.
+    /// Whether the ordering applies per node, as between two interleaved clones.
     on_each_host: bool,
 }
 
@@ -337,7 +338,8 @@ fn undone(action: &str) -> &str {
     }
 }
 
-/// The orders that a configuration asks for, those of its groups included, and what they mean when all is taken back.
+/// Returns the orderings of a configuration, including those implied by groups and the reverse of
+/// symmetrical ones.
 fn orders(cib: &Element) -> Vec<Order> {
     let mut found = Vec::new();
     for group in cib.descendants().filter(|it| it.is("group")) {
@@ -361,7 +363,8 @@ fn orders(cib: &Element) -> Vec<Order> {
     found
 }
 
-/// What waits for a promotion needs the promoted instance beside it; an order alone does not bring it there.
+/// A resource ordered after a promotion must also be colocated with the promoted instance, because
+/// an ordering does not affect placement.
 fn check_promoted_are_followed(name: &str, cib: &Element) {
     let constraints = |tag| cib.descendants().filter(move |it| it.is(tag));
     for order in constraints("rsc_order") {
@@ -375,14 +378,15 @@ fn check_promoted_are_followed(name: &str, cib: &Element) {
     }
 }
 
-/// The resource that a constraint names.
+/// Returns the resource that a constraint refers to.
 fn named<'a>(cib: &'a Element, constraint: &Element, attribute: &str) -> &'a Element {
     let id = constraint.get(attribute);
     let id = id.unwrap_or_else(|| panic!("this test can't read sets yet: {constraint:?}"));
     cib.find_id(id).unwrap()
 }
 
-/// All runs as the configuration wants it on so many machines, and came there in the right order.
+/// Asserts that the placement on this number of nodes satisfies the configuration, and that the
+/// actions ran in the right order.
 fn check(name: &str, cib: &Element, seen: &Seen, machines: usize) {
     let resources = cib.descend(&["configuration", "resources"]).unwrap();
     for rsc in resources.children() {
@@ -415,7 +419,8 @@ fn check(name: &str, cib: &Element, seen: &Seen, machines: usize) {
         let theirs = seen.hosts(&primary, colocation.get("with-rsc-role"));
         let own = seen.hosts(&dependent, colocation.get("rsc-role"));
         let score = colocation.get("score").unwrap();
-        // A wish to be apart can't be met by one machine; nothing in an example speaks against the others.
+        // An anti-colocation preference cannot be met on a single node. No example has anything
+        // that overrides the other colocations.
         let kept = if score == "-INFINITY" || (score.starts_with('-') && machines > 1) {
             own.iter().all(|host| !theirs.contains(host))
         } else {
@@ -429,13 +434,14 @@ fn check(name: &str, cib: &Element, seen: &Seen, machines: usize) {
     }
 }
 
-/// The machine was fenced, if it can be, before anything went on elsewhere.
+/// Asserts that the lost node was fenced, if there are fence devices, before anything was recovered
+/// elsewhere.
 fn check_fencing(example: &Example, lost: &str, seen: &Seen) {
     let fenced = seen.done.iter().position(|it| it.op == "fence");
     assert_eq!(fenced.is_some(), example.has_fence_devices(), "{seen:#?}");
     let Some(fenced) = fenced else { return };
     assert_eq!(seen.done[fenced].what, lost);
-    // Fence devices do not wait for it: it is done with them.
+    // Fence devices may start earlier, because fencing needs them.
     let is_device = |rsc| example.text.contains(&format!("primitive {rsc} stonith:"));
     let mut early = seen.done[..fenced].iter();
     let early = early.find(|it| matches!(&*it.op, "start" | "promote") && !is_device(&it.what));
@@ -443,7 +449,7 @@ fn check_fencing(example: &Example, lost: &str, seen: &Seen) {
 }
 
 #[test]
-fn all_of_an_example_runs_and_goes_on_without_the_busiest_machine() {
+fn examples_start_and_survive_loss_of_the_busiest_node() {
     for example in examples() {
         for hosts in example.clusters() {
             let cluster = Cluster::empty(&example, &hosts);
@@ -459,7 +465,7 @@ fn all_of_an_example_runs_and_goes_on_without_the_busiest_machine() {
             let busiest = started.busiest();
             let running = fs::read(cluster.file()).unwrap();
 
-            // Emptied in peace, so that all stops in its order, too.
+            // Graceful standby, which also exercises the stop order.
             cluster.quiet(&format!("crm node standby {busiest}"));
             let moved = cluster.play("");
             check(name, &cib, &moved, hosts.len() - 1);
@@ -474,9 +480,10 @@ fn all_of_an_example_runs_and_goes_on_without_the_busiest_machine() {
     }
 }
 
-/// What the guide's pages want typed is taken as it stands: each block by itself, for some show the same for different sites.
+/// The commands in the guides must be accepted verbatim. Each block is loaded separately, because
+/// some are variants for different sites.
 #[test]
-fn the_lines_of_the_guide_are_accepted() {
+fn guide_commands_are_accepted() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     let pages = fs::read_dir(folder)
         .unwrap()
@@ -508,9 +515,10 @@ fn the_lines_of_the_guide_are_accepted() {
     assert!(tried > 5, "{tried} blocks");
 }
 
-/// Two examples can be loaded into one cluster: a name means the same in both, or is in one only.
+/// Any two examples can be loaded into one cluster: an ID that appears in both has the same
+/// definition.
 #[test]
-fn examples_do_not_change_each_other() {
+fn examples_do_not_conflict() {
     let mut known: BTreeMap<String, (String, Element)> = BTreeMap::new();
     for example in examples() {
         let cluster = Cluster::empty(&example, &example.clusters()[0]);
@@ -528,7 +536,7 @@ fn examples_do_not_change_each_other() {
 }
 
 #[test]
-fn each_example_says_what_it_is_for_and_is_in_the_list() {
+fn each_example_has_a_description_and_is_listed_in_the_docs() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let list = fs::read_to_string(root.join("docs/examples.md")).unwrap();
     for Example { name, text, .. } in examples() {

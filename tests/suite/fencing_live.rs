@@ -1,5 +1,5 @@
-//! Three real daemons on loopback: one dies, is fenced, and comes back. What the others remember of it, and whom they
-//! alert.
+//! Three real daemons on loopback: one dies, is fenced and rejoins. Checks the fencing history and
+//! the alerts on the other nodes.
 
 #![expect(
     clippy::disallowed_methods,
@@ -15,10 +15,10 @@ use crate::one_node::free_address;
 
 const SYSTOLE: &str = env!("CARGO_BIN_EXE_systole");
 
-/// What fence_hook calls: a switch that always works, and a note of what it was asked for.
+/// Hook for `fence_hook` that always succeeds and logs its arguments.
 pub(crate) const HOOK: &str = "#!/bin/sh\necho \"$1 $2\" >> \"$3\"\n";
 
-/// Everybody writes to a file of their own what they are told.
+/// Alert agent that appends each event to a per-node file.
 const TELL: &str = "#!/bin/sh\n\
     echo \"$CRM_alert_kind $CRM_alert_node $CRM_alert_task $CRM_alert_rc $CRM_alert_desc\" \
     >> \"$CRM_alert_recipient.$(basename \"$SYSTOLE_DIR\")\"\n";
@@ -31,7 +31,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     pub(crate) fn start() -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        // Alert agents run as another user where there is one for that.
+        // Alert agents run as a separate user if one exists.
         mode(dir.path(), 0o777);
         let mut cluster = Cluster {
             dir,
@@ -133,7 +133,7 @@ impl Cluster {
         path.display().to_string()
     }
 
-    /// The last words of all daemons.
+    /// Returns the tail of each daemon's log.
     pub(crate) fn logs(&self) -> String {
         let log = |n: &usize| {
             let text = self.file(&format!("log{n}"));
@@ -152,7 +152,7 @@ impl Drop for Cluster {
         let homes: Vec<String> = all.map(|n| self.home(n).display().to_string()).collect();
         let guards: Vec<_> = guards_of(&homes);
         for daemon in &mut self.daemons {
-            // It is the end of the test, whatever state it is in.
+            // Ignore errors: the test is over, whatever state the daemon is in.
             let _ = daemon.kill();
             let _ = daemon.wait();
         }
@@ -162,7 +162,7 @@ impl Drop for Cluster {
     }
 }
 
-/// The guard processes that watch the daemons of these directories.
+/// Returns the guard processes of the daemons in these directories.
 fn guards_of(homes: &[String]) -> Vec<rustix::process::Pid> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     entries
@@ -183,13 +183,13 @@ fn mode(path: &Path, mode: u32) {
     std::fs::set_permissions(path, mode).expect("it is ours");
 }
 
-/// Addresses that nobody has.
+/// Returns unused addresses.
 pub(crate) fn free_addresses(count: usize) -> Vec<String> {
     (0..count).map(|_| free_address().to_string()).collect()
 }
 
 #[test]
-fn what_was_fenced_is_known_everywhere_and_told() {
+fn fencing_history_is_replicated_and_alerts_are_sent() {
     let mut cluster = Cluster::start();
     let hook = format!("{HOOK}echo \"$SITE_SETTING\" >> \"$3.env\"\n");
     let hook = cluster.script("hook", &hook);
@@ -225,7 +225,7 @@ fn what_was_fenced_is_known_everywhere_and_told() {
     );
     assert_eq!(cluster.say(2, "stonith_admin -H *"), "0 events found\n");
 
-    // It dies without a word, and is fenced.
+    // The node crashes and is fenced.
     cluster.daemons[2].kill().expect("it is ours");
     cluster.daemons[2].wait().expect("it is ours");
     for n in 1..=2 {
@@ -258,7 +258,7 @@ fn what_was_fenced_is_known_everywhere_and_told() {
     );
     assert!(!cluster.say(2, "crm_mon -1").contains("Fencing"));
 
-    // It comes back, learns what was done to it, and the others hear that it is there.
+    // The node rejoins and receives the fencing history, and the others send membership alerts.
     cluster.daemon(3);
     cluster.eventually("the node is told of its fencing", |c| {
         let text = c.run(3, &["stonith_admin", "-H", "*", "-V"]).1;
@@ -269,14 +269,14 @@ fn what_was_fenced_is_known_everywhere_and_told() {
             on(heard, n, c).contains("node n3   member\n")
         });
     }
-    // What happened before it was there it alerts nobody of.
+    // It sends no alerts for events from before it rejoined.
     assert!(
         !on(heard, 3, &cluster).contains("fencing"),
         "{}",
         on(heard, 3, &cluster)
     );
 
-    // By hand, from a node that does not lead, too: everybody's devices count.
+    // Manual requests also work from a follower, using the devices of all nodes.
     let leader = (1..=3)
         .find(|n| {
             cluster

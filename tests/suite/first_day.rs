@@ -1,4 +1,5 @@
-//! What can go wrong on the first day with a cluster, and must not: against one real daemon on loopback.
+//! Typical mistakes and failures during the first use of a cluster, against real daemons on
+//! loopback.
 
 #![expect(clippy::disallowed_methods, reason = "the test waits as a person does")]
 
@@ -8,7 +9,7 @@ use crate::fencing_live::{Cluster, HOOK, free_addresses};
 use crate::one_node::{Node, SYSTOLE};
 use crate::terminal::{Person, is_there};
 
-/// A configuration as schemas before 2.0 had it, with the machines of another cluster or of this one.
+/// Returns a CIB in a schema older than 2.0, with the nodes of this or another cluster.
 fn old(nodes: &str, admin_epoch: usize) -> String {
     format!(
         r#"<cib crm_feature_set="3.0.6" validate-with="pacemaker-1.2" admin_epoch="{admin_epoch}" epoch="12" num_updates="4">
@@ -24,7 +25,7 @@ fn old(nodes: &str, admin_epoch: usize) -> String {
 }
 
 #[test]
-fn a_configuration_from_elsewhere_leaves_no_member_out() {
+fn imported_configuration_keeps_all_members() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     let file = node.dir.path().join("old.xml");
@@ -36,7 +37,7 @@ fn a_configuration_from_elsewhere_leaves_no_member_out() {
         r#"<node id="7" uname="old7" type="normal"/>"#,
     ];
     for (round, nodes) in kinds.into_iter().enumerate() {
-        // An older document is not taken for a newer one.
+        // Raise the epoch, because an older CIB does not replace a newer one.
         let text = old(nodes, 100 * (round + 1));
         std::fs::write(node.dir.path().join("old.xml"), text).expect("a file");
         let doors = [
@@ -87,7 +88,7 @@ fn a_configuration_from_elsewhere_leaves_no_member_out() {
 }
 
 #[test]
-fn a_person_is_asked_before_everything_is_dropped_and_a_script_is_not() {
+fn erase_prompts_on_a_terminal_but_not_in_a_script() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm -w configure primitive vip ocf:systole:Dummy");
@@ -108,7 +109,7 @@ fn a_person_is_asked_before_everything_is_dropped_and_a_script_is_not() {
     node.refused("crm configure show vip");
 }
 
-/// The fence device of everybody, with what it calls.
+/// Configures a fence device for all nodes that calls `hook`.
 fn device(cluster: &Cluster, hook: &str) {
     let hook = cluster.script("hook", hook);
     let asked = cluster.dir.path().join("asked");
@@ -121,7 +122,7 @@ fn device(cluster: &Cluster, hook: &str) {
 }
 
 #[test]
-fn a_machine_that_has_only_just_joined_is_not_fenced() {
+fn newly_joined_node_is_not_fenced() {
     let mut cluster = Cluster::start();
     device(&cluster, HOOK);
     let address = free_addresses(1).remove(0);
@@ -135,7 +136,7 @@ fn a_machine_that_has_only_just_joined_is_not_fenced() {
     let status = cluster.say(1, "crm status");
     assert!(status.contains("OFFLINE: [ n4 ]"), "{status}");
 
-    // Its first start, and then it is one like the others.
+    // After its first start, it is treated like any other node.
     cluster.daemon(4);
     let online = |c: &Cluster| c.say(1, "crm status").contains("Online: [ n1 n2 n3 n4 ]");
     cluster.eventually("n4 is there", online);
@@ -146,7 +147,7 @@ fn a_machine_that_has_only_just_joined_is_not_fenced() {
 }
 
 #[test]
-fn who_joins_without_a_vote_costs_nobody_a_lease() {
+fn joining_learner_causes_no_lease_loss() {
     let mut cluster = Cluster::start();
     cluster.eventually("the voters promise leases", |c| {
         let raised = format!("the cluster's level is {}", systole::raft::Level::OURS);
@@ -159,7 +160,7 @@ fn who_joins_without_a_vote_costs_nobody_a_lease() {
     cluster.daemon(4);
     let online = |c: &Cluster| c.say(1, "crm status").contains("Online: [ n1 n2 n3 n4 ]");
     cluster.eventually("n4 is there", online);
-    // A lease that is not renewed ends within this time.
+    // A lease that is not renewed would expire within this time.
     std::thread::sleep(Duration::from_secs(3));
     for n in 1..=4 {
         let log = cluster.file(&format!("log{n}"));
@@ -168,7 +169,7 @@ fn who_joins_without_a_vote_costs_nobody_a_lease() {
 }
 
 #[test]
-fn who_fences_in_vain_is_told_the_way_out() {
+fn failed_fencing_shows_how_to_confirm_manually() {
     let mut cluster = Cluster::start();
     device(
         &cluster,
@@ -220,9 +221,9 @@ fn who_fences_in_vain_is_told_the_way_out() {
 }
 
 #[test]
-fn a_node_that_nobody_reaches_can_be_stopped() {
+fn isolated_node_can_be_stopped() {
     let mut cluster = Cluster::start();
-    // It would go on by itself.
+    // With this policy the isolated node would keep running its resources.
     cluster.say(
         1,
         "crm configure property stonith-enabled=false no-quorum-policy=ignore",
@@ -253,7 +254,7 @@ fn a_node_that_nobody_reaches_can_be_stopped() {
 }
 
 #[test]
-fn a_daemon_that_hangs_is_ended_in_the_end() {
+fn stop_kills_a_hung_daemon_after_the_timeout() {
     let mut node = Node::start();
     let pid = rustix::process::Pid::from_child(&node.daemon);
     rustix::process::kill_process(pid, rustix::process::Signal::STOP).expect("it is ours");
@@ -264,7 +265,7 @@ fn a_daemon_that_hangs_is_ended_in_the_end() {
 }
 
 #[test]
-fn what_a_failed_agent_printed_is_told_on_every_node() {
+fn failed_agent_output_is_shown_on_every_node() {
     let cluster = Cluster::start();
     cluster.say(1, "crm configure property stonith-enabled=false");
     let agent = "#!/bin/sh\ncase $1 in\nstart) printf '\\033[31mconnection to 10.0.0.5 refused\\033[0m\\n' >&2; \

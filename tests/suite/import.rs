@@ -1,5 +1,5 @@
-//! `crm import` from end to end: files in, a configuration out that loads without complaint and that puts things where the
-//! imported program had them.
+//! End-to-end tests of `crm import`. The generated configuration must load without warnings and
+//! place resources where the imported software had them.
 
 #![allow(
     clippy::disallowed_methods,
@@ -24,7 +24,7 @@ fn run(folder: &Path, words: &[&str]) -> Output {
         .expect("the program starts")
 }
 
-/// Standard output of a command that must succeed, and say nothing else.
+/// Runs a command that must succeed with an empty standard error, and returns its standard output.
 fn ok(folder: &Path, line: &str) -> String {
     let output = run(folder, &line.split(' ').collect::<Vec<_>>());
     assert!(output.status.success(), "{line}: {output:?}");
@@ -69,7 +69,7 @@ fn folder() -> tempfile::TempDir {
 }
 
 #[test]
-fn addresses_of_keepalived_are_on_the_hosts_of_high_priority() {
+fn keepalived_addresses_go_to_the_highest_priority_host() {
     let folder = folder();
     let folder = folder.path();
     let text = ok(folder, "crm import lb1.conf lb2.conf");
@@ -88,12 +88,12 @@ fn addresses_of_keepalived_are_on_the_hosts_of_high_priority() {
             "{line} is not in\n{plan}"
         );
     }
-    // What was printed is no comment on the objects.
+    // The import notes do not become comments on the objects.
     assert!(!ok(folder, "crm configure show").contains("lb1.conf:"));
 }
 
 #[test]
-fn applying_goes_through_the_plan() {
+fn apply_previews_and_commits_the_plan() {
     let folder = folder();
     let folder = folder.path();
     let shown = ok(folder, "crm import lb1.conf lb2.conf --apply --dry-run");
@@ -104,7 +104,7 @@ fn applying_goes_through_the_plan() {
     );
     ok(folder, "crm import lb1.conf lb2.conf --apply --quiet");
     assert!(ok(folder, "crm configure show VI_1").contains("group VI_1"));
-    // A second time there is nothing left to do.
+    // A second import changes nothing.
     let again = ok(
         folder,
         "crm import lb1.conf lb2.conf --apply --dry-run --quiet",
@@ -113,7 +113,7 @@ fn applying_goes_through_the_plan() {
 }
 
 #[test]
-fn files_of_several_kinds_in_one_call() {
+fn imports_several_file_types_in_one_call() {
     let folder = folder();
     let folder = folder.path();
     let conf = "totem {\n  cluster_name: c\n}\nnodelist {\n  node {\n    ring0_addr: 192.0.2.1\n    name: lb1\n  }\n}\n";
@@ -154,7 +154,7 @@ fn compressed_inputs_are_read() {
 }
 
 #[test]
-fn what_cannot_be_read_is_told_with_file_line_and_cure() {
+fn parse_errors_report_file_line_and_hint() {
     let folder = folder();
     let folder = folder.path();
     let says = |line: &str| {

@@ -1,4 +1,5 @@
-//! `/api/v1` of `systole web`: it says what `crm` says, does what `crm` does, and keeps to its own description.
+//! The REST API (`/api/v1`) of `systole web`: it returns the same data and makes the same changes
+//! as `crm`, and conforms to its OpenAPI document.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -9,7 +10,7 @@ use serde_json::{Value, json};
 use crate::metrics::{Web, until};
 use crate::one_node::Node;
 
-/// Status, head and body of an answer.
+/// Status, headers and body of an HTTP response.
 struct Answer {
     status: u16,
     head: String,
@@ -58,7 +59,7 @@ fn post(web: &Web, path: &str, body: &Value) -> Answer {
     ask(web, "POST", path, "", &body.to_string())
 }
 
-/// A node with resources of several kinds, one of which is kept off it.
+/// Starts a node with resources of several kinds, one of which is banned from it.
 fn node() -> Node {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
@@ -70,7 +71,7 @@ fn node() -> Node {
     node
 }
 
-/// What moves on between two questions.
+/// Fields that can change between two requests.
 const MOVING: [&str; 8] = [
     "time",
     "more",
@@ -82,12 +83,13 @@ const MOVING: [&str; 8] = [
     "score",
 ];
 
-/// Whether `crm` has this beside an older form, in whose place it is in the interface.
+/// Whether `crm` outputs this field in addition to a legacy field, which it replaces in the API.
 fn is_beside(name: &str) -> bool {
     name.ends_with("_at") || name.ends_with("_word") || name == "proven"
 }
 
-/// Whether the interface says what `crm` says. Times have another form there, and end in no `_s`.
+/// Asserts that the API response matches the `crm` output. The API formats times as timestamps and
+/// drops the `_s` suffix.
 fn same(crm: &Value, web: &Value, at: &str) {
     match (crm, web) {
         (Value::Object(crm), Value::Object(web)) => {
@@ -116,7 +118,7 @@ fn same(crm: &Value, web: &Value, at: &str) {
     }
 }
 
-/// Whether a value is as a schema says; `None` if it is, or what is wrong.
+/// Validates a value against a JSON schema. Returns the violation, or `None` if it is valid.
 fn wrong(all: &Value, schema: &Value, value: &Value) -> Option<String> {
     if let Some(name) = schema["$ref"].as_str() {
         let schema = all
@@ -172,7 +174,7 @@ fn wrong(all: &Value, schema: &Value, value: &Value) -> Option<String> {
         .find_map(|item| wrong(all, &schema["items"], item))
 }
 
-/// Whether an answer is as the description says.
+/// Asserts that a response conforms to the OpenAPI document.
 fn fits(all: &Value, path: &str, method: &str, answer: &Value) {
     let schema =
         &all["paths"][path][method]["responses"]["200"]["content"]["application/json"]["schema"];
@@ -180,8 +182,8 @@ fn fits(all: &Value, path: &str, method: &str, answer: &Value) {
     assert_eq!(wrong(all, schema, answer), None, "{method} {path}");
 }
 
-/// Each address that answers JSON to a `GET`: what is asked, how it is described, the line for a shell, which part of what that says is
-/// meant, and in which field of the answer that is.
+/// Every JSON `GET` endpoint: the request path, its OpenAPI path, the equivalent `crm` command, a
+/// JSON pointer into that command's output, and the matching field of the response.
 const SAME: [(&str, &str, &str, &str, &str); 20] = [
     ("/status", "/status", "crm status --json", "", ""),
     ("/cluster", "/cluster", "crm cluster status --json", "", ""),
@@ -273,13 +275,13 @@ const SAME: [(&str, &str, &str, &str, &str); 20] = [
     ("/moves", "/moves", "crm status --json", "/moves", "moves"),
     ("/trial", "/trial", "crm status --json", "/trial", "trial"),
     ("/doctor", "/doctor", "crm doctor --json", "", "findings"),
-    // Of a trial there is more to compare.
+    // Repeated with an unconfirmed change pending, which adds more to compare.
     ("/trial", "/trial", "crm status --json", "/trial", "trial"),
     ("/cluster", "/cluster", "crm cluster status --json", "", ""),
 ];
 
 #[test]
-fn it_says_what_crm_says() {
+fn api_responses_match_crm_output() {
     let node = node();
     let web = Web::start(&node);
     let all = get(&web, "/openapi.json");
@@ -342,7 +344,7 @@ fn it_says_what_crm_says() {
 }
 
 #[test]
-fn a_change_is_looked_at_and_made_if_it_is_still_that() {
+fn commit_requires_the_previewed_plan_to_be_current() {
     let node = node();
     let web = Web::start(&node);
     let all = get(&web, "/openapi.json");
@@ -378,7 +380,7 @@ fn a_change_is_looked_at_and_made_if_it_is_still_that() {
     assert_eq!(wrong.json()["where"]["line"], 2);
     assert!(wrong.head.contains("application/problem+json"));
 
-    // Something that returns by itself, and is kept.
+    // A change with automatic rollback, which is then confirmed.
     let stop = json!({"confirm_within_s": 60});
     assert_eq!(post(&web, "/resources/one/stop", &stop).status, 200);
     assert!(get(&web, "/trial")["trial"]["until"].is_string());
@@ -415,7 +417,7 @@ fn a_change_is_looked_at_and_made_if_it_is_still_that() {
 }
 
 #[test]
-fn what_is_refused_says_why_and_what_to_do() {
+fn errors_include_problem_type_and_remedy() {
     let node = Node::start();
     let web = Web::start(&node);
     let large = " ".repeat(64 << 10);
@@ -476,7 +478,7 @@ fn what_is_refused_says_why_and_what_to_do() {
 }
 
 #[test]
-fn what_may_come_next_is_told_to_editors() {
+fn serves_completions_for_editors() {
     let node = node();
     let web = Web::start(&node);
     let all = get(&web, "/openapi.json");
@@ -499,14 +501,14 @@ fn what_may_come_next_is_told_to_editors() {
     );
     let told = words(json!({"text": "property cluster-recheck-interval"}));
     assert_eq!(told["words"][0]["unit"], "s");
-    // Nothing outside of the folders of agents is run.
+    // Nothing outside the agent directories is executed.
     let told = words(json!({"text": "primitive x ocf:..:../../../bin/sh params "}));
     let parts = told["words"].as_array().expect("a list").iter();
     let parts: Vec<_> = parts.filter_map(|it| it["text"].as_str()).collect();
     assert_eq!(parts, ["params", "meta", "op", "utilization"]);
 }
 
-/// What is sent to who listens: name, id and data of each event.
+/// A server-sent event stream, which yields the name, ID and data of each event.
 struct Events(std::io::Lines<BufReader<TcpStream>>);
 
 impl Events {
@@ -540,7 +542,7 @@ impl Iterator for Events {
 }
 
 #[test]
-fn each_thing_that_happens_is_told_as_what_it_is() {
+fn event_stream_reports_each_event_kind_and_resumes() {
     let node = node();
     let web = Web::start(&node);
     let mut events = Events::listen(&web, "");

@@ -1,4 +1,4 @@
-//! The page in all its languages: nothing that is the page's own stays English.
+//! Localization of the web UI: no UI string may remain untranslated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,13 +6,13 @@ use crate::metrics::{Web, get};
 use crate::one_node::Node;
 
 const LANGUAGES: [&str; 3] = ["en", "de", "zh-Hans"];
-/// Elements that hold what people type, names, times, or nothing that is read.
+/// Elements that contain user input, names, times or no readable text.
 const OTHERS: [&str; 11] = [
     "code", "pre", "textarea", "bdi", "time", "q", "script", "style", "svg", "option", "title",
 ];
-/// Elements without an end.
+/// Void elements, which have no closing tag.
 const VOID: [&str; 5] = ["meta", "link", "input", "br", "hr"];
-/// Attributes that are read to somebody, or shown by the script.
+/// Attributes that are read by screen readers or displayed by the script.
 const READ: [&str; 9] = [
     "aria-label",
     "placeholder",
@@ -25,10 +25,11 @@ const READ: [&str; 9] = [
     "title",
 ];
 
-/// What somebody reads in a page, without names, commands, and what is marked as another language.
+/// Returns the readable text of a page, excluding names, commands and text marked as another
+/// language.
 fn read(html: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    // Which elements are open, and whether they are left out.
+    // Stack of open elements, and whether each is excluded.
     let mut open: Vec<(&str, bool)> = Vec::new();
     let mut rest = html;
     while let Some(at) = rest.find('<') {
@@ -63,7 +64,7 @@ fn read(html: &str) -> BTreeSet<String> {
     found
 }
 
-/// Whether it is a command, a name, a score or a time, which are the same for everybody.
+/// Whether a text is a command, name, score or time, which are not translated.
 fn is_typed(text: &str) -> bool {
     let unit = text.trim_start_matches(|c: char| !c.is_alphabetic());
     text.starts_with("crm ")
@@ -72,7 +73,7 @@ fn is_typed(text: &str) -> bool {
 }
 
 #[test]
-fn every_view_speaks_every_language() {
+fn every_view_is_translated_into_every_language() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm -w configure primitive one ocf:systole:Dummy op monitor interval=10s");
@@ -127,7 +128,7 @@ fn every_view_speaks_every_language() {
         assert!(left.is_empty(), "{path} says in all languages: {left:?}");
     }
 
-    // Somebody chooses without a script, and comes back to where they were.
+    // Switching the language works without JavaScript and returns to the same page.
     let (_, page) = get(web.at, "/nodes?x=1", "*/*").expect("it answers");
     let link = page
         .split('"')

@@ -1,4 +1,4 @@
-//! An agent is in its cgroup before its first instruction.
+//! An agent is placed in its cgroup before it executes its first instruction.
 
 #![expect(
     clippy::disallowed_methods,
@@ -9,7 +9,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 
 #[test]
-fn the_launcher_joins_the_cgroup_and_then_becomes_the_program() {
+fn launcher_joins_the_cgroup_before_exec() {
     let group = tempfile::tempdir().unwrap();
     let launch = |program: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_systole"));

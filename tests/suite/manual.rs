@@ -1,4 +1,5 @@
-//! The manual pages: every command and tool has one, everything that can be said is in it, and `man` can read it.
+//! The man pages: every command and tool has one, it lists all options, and `man` renders it
+//! without warnings.
 
 #![expect(
     clippy::disallowed_methods,
@@ -30,7 +31,7 @@ fn help(words: &[&str]) -> String {
     String::from_utf8(said.stdout).expect("text")
 }
 
-/// Long options in a help, as a page writes them.
+/// Returns the long options in a help text, escaped as in a man page.
 fn options(help: &str) -> Vec<String> {
     let words = help
         .lines()
@@ -41,7 +42,7 @@ fn options(help: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_command_and_tool_has_a_page_with_all_of_its_options() {
+fn every_command_and_tool_has_a_man_page_with_all_options() {
     let dir = tempfile::tempdir().expect("a folder");
     let pages = pages(dir.path());
     let links = dir.path().join("links");
@@ -99,7 +100,7 @@ fn every_command_and_tool_has_a_page_with_all_of_its_options() {
 }
 
 #[test]
-fn man_has_nothing_against_the_pages() {
+fn man_pages_render_without_warnings() {
     let can = Command::new("man").arg("--version").output();
     let groff = Command::new("groff").arg("--version").output();
     if !can.is_ok_and(|it| it.status.success()) || !groff.is_ok_and(|it| it.status.success()) {

@@ -1,5 +1,5 @@
-//! What `systole web` serves, seen by the programs that read it: Debian's ha_cluster_exporter says the same of the same cluster,
-//! promtool finds nothing wrong, and a Prometheus scrapes it.
+//! Checks the metrics of `systole web` with their real consumers: they match Debian's
+//! ha_cluster_exporter for the same cluster, pass promtool, and can be scraped by Prometheus.
 
 #![expect(
     clippy::disallowed_methods,
@@ -20,7 +20,7 @@ mod lines;
 
 use lines::missing_in;
 
-/// A program that ends with its test.
+/// A child process that is killed on drop.
 pub(crate) struct Running(Child);
 
 impl Drop for Running {
@@ -37,7 +37,7 @@ impl Running {
     }
 }
 
-/// Where a program is; none is said aloud, and is a failure where all must be there.
+/// Finds a program on `PATH`. If it is missing, reports a skip, or fails in CI.
 pub(crate) fn program(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).map(|dir| dir.join(name));
@@ -52,7 +52,7 @@ pub(crate) fn program(name: &str) -> Option<PathBuf> {
     found
 }
 
-/// Head and body of an answer.
+/// Sends a GET request and returns the response headers and body.
 pub(crate) fn get(from: SocketAddr, path: &str, accept: &str) -> Option<(String, String)> {
     let mut stream = TcpStream::connect(from).ok()?;
     let limit = Some(Duration::from_secs(10));
@@ -77,7 +77,7 @@ pub(crate) fn until<T>(what: &str, seconds: u64, mut so: impl FnMut() -> Option<
     }
 }
 
-/// `systole web` for a node.
+/// A `systole web` process for a node.
 pub(crate) struct Web {
     pub(crate) at: SocketAddr,
     process: Running,
@@ -88,14 +88,14 @@ impl Web {
         let at = free_address();
         let mut command = Command::new(SYSTOLE);
         command.args(["web", "--listen", &at.to_string(), "--dir"]);
-        // Agents of this node are found by the same directory.
+        // The node's agents are located through the same directory.
         command.arg(node.home()).env("SYSTOLE_DIR", node.home());
         let process = Running::start(&mut command);
         until("an answer", 10, || get(at, "/", "*/*"));
         Self { at, process }
     }
 
-    /// Asks it to end, as systemd does.
+    /// Sends SIGTERM, as systemd does.
     pub(crate) fn end(&self) {
         let pid = Pid::from_child(&self.process.0);
         kill_process(pid, Signal::TERM).expect("it runs");
@@ -108,7 +108,7 @@ impl Web {
         body
     }
 
-    /// An answer that nobody has been given.
+    /// Returns the metrics after the response cache has expired.
     fn fresh(&self) -> String {
         std::thread::sleep(Duration::from_millis(1_050));
         self.text()
@@ -134,7 +134,7 @@ const CONFIG: &str = "property stonith-enabled=false\n\
     location l3 grp rule 50: #uname eq n1\n\
     location l4 s-clone role=Promoted 20: n1\n";
 
-/// A cluster with something of everything.
+/// Starts a cluster with resources in many different states.
 fn configured() -> Node {
     let node = Node::start();
     let file = node.dir.path().join("cluster.crm");
@@ -148,7 +148,7 @@ fn configured() -> Node {
 }
 
 #[test]
-fn what_ha_cluster_exporter_says_is_said_here_too() {
+fn metrics_match_ha_cluster_exporter() {
     let Some(exporter) = program("ha_cluster_exporter") else {
         return;
     };
@@ -177,7 +177,7 @@ fn what_ha_cluster_exporter_says_is_said_here_too() {
         "crm -w node online n1",
     ] {
         node.ok(step);
-        // What is going on meanwhile is over soon.
+        // Retry, because the outputs can differ while a transition is in progress.
         let mut missing = Vec::new();
         let mut compared = 0;
         let end = Instant::now() + Duration::from_secs(30);
@@ -193,7 +193,7 @@ fn what_ha_cluster_exporter_says_is_said_here_too() {
     }
 }
 
-/// Output of promtool, which reads this.
+/// Runs promtool on `input` and returns whether it succeeded, and its output.
 fn promtool(words: &[&str], input: &str) -> Option<(bool, String)> {
     let mut command = Command::new(program("promtool")?);
     let command = command.args(words).stdin(Stdio::piped());
@@ -212,7 +212,7 @@ fn promtool(words: &[&str], input: &str) -> Option<(bool, String)> {
 }
 
 #[test]
-fn promtool_finds_nothing_but_a_name_that_was_there_before() {
+fn promtool_reports_only_the_legacy_metric_name() {
     let node = configured();
     let web = Web::start(&node);
     let odd = "a\"b\\c<d>&{}',é\u{202e}x";
@@ -241,7 +241,7 @@ fn promtool_finds_nothing_but_a_name_that_was_there_before() {
 }
 
 #[test]
-fn each_alert_fires_when_it_should_and_only_then() {
+fn each_alert_rule_fires_only_when_it_should() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let rules = Command::new(SYSTOLE).args(["web", "rules"]).output();
     let rules = rules.expect("it starts").stdout;
@@ -264,7 +264,7 @@ fn each_alert_fires_when_it_should_and_only_then() {
 }
 
 #[test]
-fn a_prometheus_scrapes_it_and_understands_every_panel() {
+fn prometheus_scrapes_metrics_and_evaluates_every_dashboard_panel() {
     let Some(prometheus) = program("prometheus") else {
         return;
     };
@@ -326,21 +326,21 @@ fn a_prometheus_scrapes_it_and_understands_every_panel() {
     assert!(queries.len() > 15, "{queries:?}");
     for text in queries {
         let found = query(text);
-        // What is about troubles, fencing, other nodes or the past has nothing to show here.
+        // Panels for problems, fencing, other nodes or rates may have no data in this cluster.
         let may_be_empty = [" > 0", "fencing", "path", "$__rate_interval"];
         let may_be_empty = may_be_empty.iter().any(|part| text.contains(part));
         assert!(found > 0 || may_be_empty, "nothing for {text}");
     }
 }
 
-/// Letters that mean something in a path stand for themselves.
+/// Percent-encodes a text for use in a URL.
 fn encoded(text: &str) -> String {
     let bytes = text.bytes().map(|byte| format!("%{byte:02X}"));
     bytes.collect()
 }
 
 #[test]
-fn a_daemon_that_is_frozen_or_gone_is_told_of_in_time() {
+fn frozen_or_dead_daemon_is_reported_promptly() {
     let mut node = configured();
     let web = Web::start(&node);
     let before = web.fresh();
@@ -370,7 +370,7 @@ fn a_daemon_that_is_frozen_or_gone_is_told_of_in_time() {
 }
 
 #[test]
-fn who_is_not_let_in_reads_how_to_change_that() {
+fn rejected_scraper_is_shown_the_setting_to_change() {
     let node = Node::start_with("\n[metrics]\nfrom = [\"192.0.2.0/24\"]\n");
     let web = Web::start(&node);
     let (head, body) = get(web.at, "/metrics", "*/*").expect("it answers");
@@ -385,7 +385,7 @@ fn who_is_not_let_in_reads_how_to_change_that() {
     assert!(web.text().contains("\nsystole_up 1\n"));
 }
 
-/// What is wrong with a service is counted, and what it costs.
+/// Metrics count a service's failures and its outage time.
 #[test]
 fn an_outage_and_a_failure_are_counted() {
     let node = configured();

@@ -1,4 +1,4 @@
-//! Debian's `ocf-tester` with each agent of ours: it tries whether an agent keeps to what every cluster expects of any.
+//! Runs Debian's `ocf-tester` on each of our agents to check OCF compliance.
 
 #![expect(
     clippy::disallowed_methods,
@@ -14,12 +14,12 @@ use crate::one_node::SYSTOLE;
 
 const TESTER: &str = "/usr/sbin/ocf-tester";
 
-/// A link on which an address can be set, in a network of its own.
+/// Script that creates a link for test addresses. It runs in a private network namespace.
 const WITH_LINK: &str = "ip link set lo up && ip link add d0 type veth peer d1 && ip link set d0 up && ip link set d1 up && \
                          ip addr add 10.9.0.1/24 dev d0 && exec \"$@\"";
 
 #[test]
-fn every_agent_of_ours_passes() {
+fn all_own_agents_pass_ocf_tester() {
     for needed in [TESTER, "/usr/bin/xmllint"] {
         if !Path::new(needed).exists() {
             return skip(&format!("{needed} is not installed"));
@@ -31,12 +31,12 @@ fn every_agent_of_ours_passes() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let place = dir.path();
     let program = place.join("systole");
-    // The other user need not reach the folder in which we were built.
+    // The other user may not have access to the build directory.
     if std::fs::hard_link(SYSTOLE, &program).is_err() {
         std::fs::copy(SYSTOLE, &program).expect("there is room");
     }
     systole::agents::install(&place.join("agents"), &program).expect("writable");
-    // What keeps attributes of nodes is a running cluster's.
+    // Stub `attrd_updater`, which would need a running cluster.
     write(&place.join("attrd_updater"), "#!/bin/sh\nexit 0\n");
     std::fs::set_permissions(place, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
 
@@ -86,7 +86,8 @@ fn every_agent_of_ours_passes() {
             .output()
             .expect("it starts");
         if agent == "vrrp" {
-            // The last thing that is tried is a migration to here, and nobody stops what came.
+            // ocf-tester ends with a migration to this node and does not stop the resource
+            // afterwards.
             let stopped = Command::new(place.join("agents/ocf/systole/vrrp"))
                 .arg("stop")
                 .env("OCF_RESOURCE_INSTANCE", "tried")
@@ -107,7 +108,7 @@ fn write(path: &Path, script: &str) {
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
 }
 
-/// Says aloud that nothing is tested here; where everything must be there, that is a failure.
+/// Reports the test as skipped. Fails in CI.
 fn skip(why: &str) {
     assert!(
         std::env::var_os("CI").is_none(),

@@ -1,4 +1,5 @@
-//! The page that `systole web` serves, as people see it: who is let in, and a browser that shows what changes without being asked.
+//! The web UI of `systole web` from a user's point of view: access control, and live updates in a
+//! browser.
 
 #![expect(
     clippy::disallowed_methods,
@@ -16,10 +17,11 @@ use serde_json::{Value, json};
 use crate::metrics::{Running, Web, get, program, until};
 use crate::one_node::{Node, free_address};
 
-/// A user without any rights.
+/// UID of an unprivileged user.
 const NOBODY: u32 = 65534;
 
-/// Head and body of the answer to this request. Who answers may leave the connection open.
+/// Sends a raw request and returns the response headers and body. The server may keep the
+/// connection open.
 fn asked(at: SocketAddr, request: &str) -> Option<(String, String)> {
     let mut stream = TcpStream::connect(at).ok()?;
     let limit = Some(Duration::from_secs(20));
@@ -48,7 +50,7 @@ fn asked(at: SocketAddr, request: &str) -> Option<(String, String)> {
 }
 
 #[test]
-fn every_view_answers_and_nothing_can_be_put_into_it() {
+fn every_view_renders_and_resists_injection() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm -w configure primitive one ocf:systole:Dummy params password=opensesame op monitor interval=10s");
@@ -89,14 +91,14 @@ fn every_view_answers_and_nothing_can_be_put_into_it() {
         "{head}"
     );
 
-    // What people wrote is shown and never acted on, whatever it holds.
+    // User input is escaped and never interpreted, whatever it contains.
     let odd = "<b>a\"b'\u{202e}x</b>";
     node.run(&["crm_attribute", "-N", "n1", "-n", "odd", "-v", odd]);
     let (_, body) = get(web.at, "/nodes/n1", "*/*").expect("it answers");
     let shown = r#"&lt;b&gt;a&quot;b'\u{202e}x&lt;/b&gt;"#;
     assert!(body.contains(shown) && !body.contains("<b>"), "{body}");
 
-    // A name of somebody else's that leads here.
+    // A foreign host name that resolves to this server (DNS rebinding) is rejected.
     let (head, body) =
         asked(web.at, "GET / HTTP/1.0\r\nHost: evil.example:9664\r\n\r\n").expect("an answer");
     assert!(
@@ -112,7 +114,7 @@ fn every_view_answers_and_nothing_can_be_put_into_it() {
 }
 
 #[test]
-fn who_has_no_rights_on_the_machine_has_none_here() {
+fn unprivileged_local_user_has_only_acl_permissions() {
     if !rustix::process::geteuid().is_root() {
         assert!(std::env::var_os("CI").is_none(), "nothing may be skipped");
         return eprintln!("SKIPPED: only root can ask as another user");
@@ -141,7 +143,7 @@ fn who_has_no_rights_on_the_machine_has_none_here() {
     node.ok("crm configure property enable-acl=true");
     node.ok("crm configure role part read xpath:/cib deny xpath:/cib/status");
     node.ok("crm configure acl_target nobody part");
-    // Who may see a part is shown that, and told that it is one.
+    // A user with partial read access sees that part, and a notice that it is partial.
     let said = ask();
     assert!(said.starts_with("HTTP/1.0 200"), "{said}");
     for words in ["Access lists show you a part", "n1", "not shown to you"] {
@@ -155,7 +157,7 @@ fn who_has_no_rights_on_the_machine_has_none_here() {
     assert!(said.contains("knows you as <bdi>nobody</bdi>"), "{said}");
 }
 
-/// A browser, driven as the WebDriver standard says.
+/// A browser controlled through WebDriver.
 struct Browser {
     at: SocketAddr,
     session: String,
@@ -183,7 +185,7 @@ impl Browser {
             format!("--user-data-dir={}", profile.path().display()),
         ];
         if rustix::process::geteuid().is_root() {
-            // It does not start as root otherwise.
+            // Chromium does not start as root without this flag.
             flags.push("--no-sandbox".to_owned());
         }
         let mut browser = Self {
@@ -239,13 +241,13 @@ impl Drop for Browser {
             "DELETE /session/{} HTTP/1.1\r\nHost: {}\r\n\r\n",
             self.session, self.at
         );
-        // The driver ends its browser; if it is gone, so is that.
+        // The driver closes its browser. If the driver is already gone, so is the browser.
         let _ = asked(self.at, &request);
     }
 }
 
 #[test]
-fn a_browser_shows_a_failure_without_being_asked() {
+fn browser_shows_a_failure_without_reloading() {
     let Some(browser) = Browser::start() else {
         return;
     };

@@ -1,4 +1,5 @@
-//! What the code and the pages say of pages is there: each rule that a comment cites has its heading, each link leads somewhere.
+//! Checks references to the documentation: every rule cited in a comment has a heading, and every
+//! link resolves.
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
@@ -30,14 +31,14 @@ pub(crate) fn files_below(dir: &str, ending: &str) -> Vec<(PathBuf, String)> {
     files
 }
 
-/// The numbers at the beginning of a page's headings.
+/// Returns the section numbers of a page's headings.
 fn numbered(page: &str) -> BTreeSet<String> {
     let heading = Regex::new(r"(?m)^#+ ([0-9]+(?:\.[0-9]+)*)").unwrap();
     let found = heading.captures_iter(page);
     found.map(|found| found[1].to_owned()).collect()
 }
 
-/// The rules that a text cites: page and number.
+/// Returns the rules that a text cites, as page and section number.
 pub(crate) fn rules_in(text: &str) -> BTreeSet<(String, String)> {
     static NAMED: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"rules/([a-z]+)((?:(?:, | to |-|, and | and )?\s*§[0-9.]*[0-9])*)").unwrap()
@@ -77,7 +78,7 @@ fn each_cited_rule_has_a_heading() {
     assert!(cited > 500, "{cited}");
 }
 
-/// The name that a link to a heading has on the usual sites.
+/// Returns the anchor that common Markdown renderers generate for a heading.
 fn anchor(heading: &str) -> String {
     let kept = heading.trim().to_lowercase();
     let kept = kept
@@ -87,7 +88,7 @@ fn anchor(heading: &str) -> String {
 }
 
 #[test]
-fn each_link_of_a_page_leads_somewhere() {
+fn documentation_links_resolve() {
     let link = Regex::new(r"\]\(([^)\s]+)\)").unwrap();
     let mut pages = files_below("docs", ".md");
     for name in ["README.md", "ARCHITECTURE.md", "CHANGELOG.md"] {

@@ -1,4 +1,4 @@
-//! A user of the administrators' group before a running cluster, without and with ACLs.
+//! Permissions of a member of the admin group on a running cluster, with and without ACLs.
 
 #![expect(
     clippy::disallowed_methods,
@@ -13,7 +13,7 @@ use std::process::{Command, Output, Stdio};
 
 use crate::one_node::{Node, SYSTOLE};
 
-/// The user `nobody`, whose group is made the administrators' group of the test's node.
+/// The user `nobody`, whose group is configured as the test node's admin group.
 const NOBODY: u32 = 65534;
 
 fn open_to_all(path: &Path) {
@@ -21,7 +21,7 @@ fn open_to_all(path: &Path) {
 }
 
 #[test]
-fn with_acls_the_administrators_group_has_the_rights_that_they_grant() {
+fn acls_restrict_the_admin_group() {
     if !rustix::process::geteuid().is_root() {
         assert!(std::env::var_os("CI").is_none(), "nothing may be skipped");
         return eprintln!("skipped: only root can run a tool as another user");
@@ -50,7 +50,7 @@ fn with_acls_the_administrators_group_has_the_rights_that_they_grant() {
     node.ok("crm configure role some read xpath:/cib deny xpath:\"//nvpair[@name='passwd']\"");
     node.ok("crm configure acl_target nobody some");
 
-    // These are for administrators alone.
+    // These commands require administrator permissions.
     let theirs = [
         "crm cib log",
         "crm cib show 2",
@@ -94,7 +94,7 @@ fn with_acls_the_administrators_group_has_the_rights_that_they_grant() {
 }
 
 #[test]
-fn a_token_need_not_stand_in_the_list_of_processes() {
+fn join_token_can_be_read_from_stdin_or_file() {
     let node = Node::start();
     let token = node.ok("token --role learner");
     let join = |name: &str, how: &[&str], input: &str| {
@@ -108,7 +108,7 @@ fn a_token_need_not_stand_in_the_list_of_processes() {
             .spawn()
             .expect("the program starts");
         let mut keys = child.stdin.take().expect("piped");
-        // It need not be read.
+        // The command may exit without reading its input.
         let _ = keys.write_all(input.as_bytes());
         drop(keys);
         let output = child.wait_with_output().expect("it ends");
@@ -123,7 +123,7 @@ fn a_token_need_not_stand_in_the_list_of_processes() {
     assert!(said.contains("/nowhere/token"), "{said}");
     let (code, said) = join("n2", &["-"], &token);
     assert_eq!(code, Some(0), "{said}");
-    // The same machine may ask again; the file is read to the end of its line.
+    // Only the same machine may reuse a token. Trailing newlines in the file are ignored.
     let file = node.dir.path().join("token");
     std::fs::write(&file, format!("{token}\n\n")).expect("writable");
     let (code, said) = join("n3", &["--file", &file.display().to_string()], "");

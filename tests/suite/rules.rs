@@ -1,15 +1,19 @@
-//! Small clusters, each with a rule of `docs/rules` and the answer that follows from it: `tests/suite/rules/PAGE/*.case`.
+//! Golden tests for the rules in `docs/rules`. Each `tests/suite/rules/PAGE/*.case` is a small
+//! cluster with the output that follows from a rule.
 //!
-//! A case begins with the rules that it shows and a sentence that says what to see. Then come a configuration as `crm configure`
-//! takes it, and lines of a shell, each followed by what it prints:
+//! A case starts with the rules that it covers and a sentence that describes the expected
+//! behaviour. Then come a configuration in `crm configure` syntax, and shell commands, each
+//! followed by its output:
 //!
-//! - `given OPTIONS` is `crm_simulate --simulate OPTIONS`, and what would become of the cluster is its state from now on;
-//! - `after OPTIONS` does the same, and prints what the cluster does;
-//! - `plan OPTIONS` prints what the cluster would do, with `-s` also the scores;
-//! - `order OPTIONS` prints the actions of the plan, and which others each waits for;
-//! - all of our tools, which work on this cluster.
+//! - `given OPTIONS` runs `crm_simulate --simulate OPTIONS` and makes the result the new cluster
+//!   state;
+//! - `after OPTIONS` does the same and prints the transition summary;
+//! - `plan OPTIONS` prints what the cluster would do, and with `-s` also the scores;
+//! - `order OPTIONS` prints the planned actions and their dependencies;
+//! - any of our tools, which operate on this cluster.
 //!
-//! `SNAPSHOTS=overwrite` writes the answers anew. Who does that reads them: they are right when they follow from the rule.
+//! `SNAPSHOTS=overwrite` rewrites the expected output. Review the result: it is correct only if it
+//! follows from the rule.
 
 #![allow(
     clippy::unwrap_used,
@@ -28,7 +32,7 @@ use std::sync::Mutex;
 use crate::one_node::SYSTOLE;
 use crate::pages::{files_below, rules_in};
 
-/// The words that cases add to the tools.
+/// Shell functions that cases can use in addition to the tools.
 const WORDS: &str = r#"
 seen() { sed -n '/^Assignment\|^Utilization/,/^$/p; /^Transition Summary/,/^$/p' | sed '/^$/d; /^Transition Summary:$/d' | grep . || echo nothing; }
 given() { crm_simulate --live-check --simulate --save-output=next "$@" > said || { cat said; return 1; }; mv next "$CIB_file"; }
@@ -48,7 +52,7 @@ fn cases() -> Vec<(PathBuf, String)> {
     cases
 }
 
-/// A folder with a cluster in a file, and our tools by their names.
+/// A directory with a CIB file and symlinks for our tools.
 struct Cluster(tempfile::TempDir);
 
 impl Cluster {
@@ -87,7 +91,7 @@ impl Cluster {
     }
 }
 
-/// The case as it should be written: its answers are those of this program.
+/// Runs a case and returns its text with the actual output in place of the expected output.
 fn answered(case: &str) -> String {
     let (said, lines) = match case.split_once("\n$ ") {
         Some((said, lines)) => (said, lines),
@@ -111,7 +115,7 @@ fn answered(case: &str) -> String {
 }
 
 #[test]
-fn each_rule_has_its_answer() {
+fn each_rule_case_matches_its_expected_output() {
     let cases = cases();
     assert!(!cases.is_empty());
     let next = Mutex::new(cases.iter());
@@ -150,9 +154,9 @@ fn each_rule_has_its_answer() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// What the code cites has a case, or a test that names it.
+/// Every rule cited in the code has a case, or a test that cites it.
 #[test]
-fn each_cited_rule_is_shown() {
+fn each_cited_rule_is_tested() {
     let mut cited = BTreeSet::new();
     let mut shown = BTreeSet::new();
     for (path, text) in files_below("src", ".rs") {

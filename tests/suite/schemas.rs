@@ -1,8 +1,9 @@
-//! Two readers of one table: a CIB is valid to our own check if, and only if, it is valid to the RELAX NG files that we
-//! write for others. Held against each other over all recorded CIBs, each as it is and broken in many ways.
+//! Our validator and the RELAX NG files that we export derive from one table, so a CIB must be
+//! valid in one if and only if it is valid in the other. This compares them on all recorded CIBs,
+//! each unchanged and with random mutations.
 //!
-//! Left out is what no grammar says: a reference to the wrong kind of element, a constraint between a resource and
-//! itself, and an XPath that is none.
+//! Checks that a grammar cannot express are excluded: a reference to the wrong kind of element, a
+//! constraint between a resource and itself, and an invalid XPath.
 
 #![allow(
     clippy::unwrap_used,
@@ -21,10 +22,11 @@ use systole::cib::{Cib, schema};
 use systole::cli::schemas;
 use systole::xml::{Element, Limits, write};
 
-/// How often each CIB is broken.
+/// Number of mutations per CIB.
 const BREAKS: usize = 6;
 
-/// Reads pairs of a schema's name and a document, each ended by a zero byte, and says what lxml says.
+/// Script that reads NUL-terminated pairs of schema name and document, and prints lxml's verdict
+/// for each.
 const JUDGE: &str = r#"
 import sys
 from lxml import etree
@@ -44,7 +46,7 @@ for name in words:
 "#;
 
 #[test]
-fn our_check_and_our_grammars_agree() {
+fn validator_and_relax_ng_schemas_agree() {
     let Some(python) = python() else {
         skip("python3 with lxml is not installed");
         return;
@@ -63,7 +65,7 @@ fn our_check_and_our_grammars_agree() {
                 documents.push((name, parsed(&fs::read(&path).unwrap())));
             }
         }
-        // The examples are checked all the same.
+        // The built-in examples are still checked.
         None => eprintln!(
             "skipped: no recorded CIBs (shared/conformance/scheduler/cases/xml) beside the project"
         ),
@@ -113,12 +115,14 @@ fn our_check_and_our_grammars_agree() {
     assert!(valid > 0 && valid < cases.len());
 }
 
-/// The folder of recorded CIBs: in what SYSTOLE_CONFORMANCE names, or in `shared` beside the project.
+/// Returns the directory of recorded CIBs, from `SYSTOLE_CONFORMANCE` or from `shared` next to the
+/// project.
 fn recorded() -> Option<PathBuf> {
     Some(crate::fixtures::scheduler_cases()?.join("xml"))
 }
 
-/// The system's own comes first: it is the one for which packages bring lxml.
+/// Finds a Python with lxml. Tries the system's first, because distribution packages install lxml
+/// for it.
 fn python() -> Option<&'static str> {
     let has_lxml = |python: &&str| {
         let run = Command::new(python).args(["-c", "import lxml"]).output();
@@ -127,7 +131,7 @@ fn python() -> Option<&'static str> {
     ["/usr/bin/python3", "python3"].into_iter().find(has_lxml)
 }
 
-/// A document of every schema with everything that the table has.
+/// Returns, for each schema version, a document that uses everything in the table.
 fn examples() -> Vec<String> {
     let all = include_str!("schemas.xml");
     schema::names()
@@ -162,7 +166,7 @@ fn judged(python: &str, cases: &[(String, Element)]) -> Vec<String> {
     told
 }
 
-/// The document with one thing changed, and what.
+/// Applies one random mutation, and returns its description and the mutated document.
 fn broken(document: &Element, dice: &mut StdRng) -> Option<(String, Element)> {
     let mut paths = Vec::new();
     places(
@@ -274,7 +278,7 @@ fn broken(document: &Element, dice: &mut StdRng) -> Option<(String, Element)> {
     Some((what, root))
 }
 
-/// New ids for an element and all in it.
+/// Assigns new IDs to an element and its descendants.
 fn fresh(element: &mut Element, dice: &mut StdRng) {
     if element.has("id") && !["resource_ref", "obj_ref", "role"].contains(&element.tag()) {
         element.set("id", &format!("fresh-{}", dice.random::<u32>()));

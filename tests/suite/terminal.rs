@@ -1,7 +1,7 @@
-//! The shell as people have it: at a terminal, with a key for every letter, and with the completions of other shells.
+//! Interactive use of the shell: keystrokes at a terminal, and completions for other shells.
 //!
-//! `script` of util-linux gives a terminal to a program whose keys come from a pipe. What is not on this machine is
-//! skipped, and said to be.
+//! `script` from util-linux provides a terminal whose input comes from a pipe. Tests that need a
+//! missing program are reported as skipped.
 
 #![expect(
     clippy::disallowed_methods,
@@ -40,7 +40,7 @@ pub(crate) fn is_there(program: &str) -> bool {
     found.is_ok()
 }
 
-/// A folder with a CIB, and `crm` by its name.
+/// A directory with a CIB file and a `crm` symlink.
 struct Place {
     folder: tempfile::TempDir,
 }
@@ -80,7 +80,7 @@ impl Place {
     }
 }
 
-/// A person at a terminal of 80 columns.
+/// A simulated user at an 80-column terminal.
 pub(crate) struct Person {
     child: Child,
     keys: ChildStdin,
@@ -92,12 +92,12 @@ impl Person {
         Self::sits_down(place.command("script"), line)
     }
 
-    /// The same before a running cluster.
+    /// Runs a command at a terminal against a running node.
     fn at_node(node: &Node, line: &str) -> Self {
         Self::before(&node.home(), line)
     }
 
-    /// The same, by the directory of the node.
+    /// Like `at_node`, given the node's directory.
     pub(crate) fn before(home: &Path, line: &str) -> Self {
         let mut command = Command::new("script");
         command
@@ -112,7 +112,7 @@ impl Person {
     fn sits_down(mut script: Command, line: &str) -> Self {
         let mut child = script
             .args(["-q", "-e", "-c"])
-            // Whoever runs the tests in the background has Ctrl-C ignored, and that is passed on.
+            // Restore SIGINT, which is inherited as ignored when the tests run in the background.
             .arg(format!(
                 "stty cols 80 rows 24; exec env --default-signal=INT {line}"
             ))
@@ -136,7 +136,7 @@ impl Person {
         Self { child, keys, seen }
     }
 
-    /// Wait until the screen shows this, and forget what came before.
+    /// Waits until the screen shows `wanted`, then consumes and returns the output up to it.
     pub(crate) fn sees(&mut self, wanted: &str) -> String {
         let end = Instant::now() + Duration::from_secs(30);
         loop {
@@ -156,12 +156,12 @@ impl Person {
         self.keys.flush().expect("a terminal");
     }
 
-    /// What is left on the screen when the program has ended.
+    /// Waits for the program to exit and returns the remaining output.
     pub(crate) fn leaves(mut self) -> String {
         let end = Instant::now() + Duration::from_secs(30);
         while self.child.try_wait().expect("a child").is_none() {
             if Instant::now() > end {
-                // It is our own, and would stay for ever.
+                // Kill our child, which would otherwise run forever.
                 self.child.kill().expect("it is ours");
                 panic!("the shell does not end");
             }
@@ -173,7 +173,7 @@ impl Person {
 }
 
 #[test]
-fn the_prompt_has_levels_and_completes() {
+fn prompt_has_levels_and_tab_completion() {
     if !is_there("script") {
         return;
     }
@@ -192,7 +192,7 @@ fn the_prompt_has_levels_and_completes() {
     person.sees("crm(history)#");
     person.types("up\r");
     person.sees("crm(live)#");
-    // The beginning of a word is enough where no other begins so.
+    // A unique prefix is enough.
     person.types("conf\r");
     person.sees("crm(configure)#");
     person.types("property no-quo\t");
@@ -210,7 +210,7 @@ fn the_prompt_has_levels_and_completes() {
 }
 
 #[test]
-fn ctrl_c_drops_the_line_and_the_question_and_changes_nothing() {
+fn ctrl_c_cancels_line_and_confirmation_without_changes() {
     if !is_there("script") {
         return;
     }
@@ -223,13 +223,13 @@ fn ctrl_c_drops_the_line_and_the_question_and_changes_nothing() {
     person.types("\x03");
     person.sees("crm(configure)#");
     person.types("primitive whole ocf:systole:Dummy\r");
-    // The star says that something waits for a commit.
+    // The asterisk indicates uncommitted changes.
     person.sees("crm(configure)*#");
     assert_eq!(place.text(), before);
     person.types("commit\r");
     person.sees("[y/N]");
     person.types("\x03");
-    // Nor is what waits for a commit lost by that, or by an answer to something else.
+    // Uncommitted changes survive Ctrl-C, and an invalid answer to the prompt.
     person.sees("crm(configure)*#");
     person.types("up\r");
     person.sees("drop them (n)?");
@@ -249,7 +249,7 @@ fn ctrl_c_drops_the_line_and_the_question_and_changes_nothing() {
 }
 
 #[test]
-fn what_was_answered_with_yes_is_done() {
+fn confirmed_commit_is_applied() {
     if !is_there("script") {
         return;
     }
@@ -268,7 +268,7 @@ fn what_was_answered_with_yes_is_done() {
 }
 
 #[test]
-fn waiting_shows_what_is_left_and_ctrl_c_ends_nothing_else() {
+fn wait_shows_progress_and_ctrl_c_only_stops_waiting() {
     if !is_there("script") {
         return;
     }
@@ -276,17 +276,17 @@ fn waiting_shows_what_is_left_and_ctrl_c_ends_nothing_else() {
     node.ok("crm configure property fencing-enabled=false");
     let slow = "primitive slow ocf:systole:Dummy params op_sleep=2";
     let mut person = Person::at_node(&node, &format!("{PROGRAM} crm -w configure {slow}"));
-    // What is under way is said on one line, which is gone in the end.
+    // Progress is shown on one line, which is erased at the end.
     person.sees("waiting ");
     person.sees("start of slow on n1");
     let left = person.leaves();
     assert!(left.ends_with("\r\x1b[K"), "{left:?}");
     assert!(node.ok("crm resource status slow").contains("n1"));
-    // Where nobody looks on, nothing is said.
+    // Without a terminal, no progress is shown.
     let piped = node.run(&["crm", "-w", "resource", "meta", "slow", "set", "a", "b"]);
     assert!(piped.stderr.is_empty(), "{piped:?}");
 
-    // A restart that nobody waits for any longer does not leave it stopped.
+    // Interrupting a restart does not leave the resource stopped.
     let mut person = Person::at_node(&node, &format!("{PROGRAM} crm resource restart slow"));
     person.sees("waiting ");
     person.types("\x03");
@@ -294,7 +294,7 @@ fn waiting_shows_what_is_left_and_ctrl_c_ends_nothing_else() {
     assert!(told.contains("not waited for any longer"), "{told:?}");
     assert!(!node.ok("cibadmin -Ql").contains("target-role"));
 
-    // At a prompt, the prompt comes back.
+    // In the interactive shell, Ctrl-C returns to the prompt.
     let mut person = Person::at_node(&node, &format!("{PROGRAM} crm"));
     person.sees("crm(live)#");
     person.types("resource restart slow\r");
@@ -307,7 +307,7 @@ fn waiting_shows_what_is_left_and_ctrl_c_ends_nothing_else() {
 }
 
 #[test]
-fn troubles_are_broken_at_a_terminal_and_whole_in_a_pipe() {
+fn problems_are_wrapped_on_a_terminal_but_not_in_a_pipe() {
     let place = Place::new();
     let failed = r#"<lrm id="1"><lrm_resources><lrm_resource id="vip" class="ocf" provider="systole" type="Dummy">
 <lrm_rsc_op id="vip_last_failure_0" operation_key="vip_start_0" operation="start" crm-debug-origin="x" crm_feature_set="3.19.0"
@@ -345,7 +345,7 @@ fn troubles_are_broken_at_a_terminal_and_whole_in_a_pipe() {
 }
 
 #[test]
-fn colours_are_for_terminals() {
+fn colours_are_used_only_on_terminals() {
     let place = Place::new();
     let piped = place
         .command("crm")
@@ -391,7 +391,7 @@ fn lists_fit_into_eighty_columns() {
     }
 }
 
-/// Completions for a shell, in a file.
+/// Writes the completion script for a shell to a file.
 fn completions(place: &Place, shell: &str) -> PathBuf {
     let out = place
         .command(PROGRAM)
@@ -430,7 +430,7 @@ fn fish_completes_commands_and_names() {
     let moves = complete("crm resource m");
     assert!(has(&moves, "move") && !has(&moves, "stop"), "{moves}");
     assert!(has(&complete("crm resource stop "), "vip"));
-    // What is only answered with other words is not offered.
+    // Commands that only point to a replacement are not offered.
     let offered = place.command("crm").arg("--complete").output();
     let offered = String::from_utf8_lossy(&offered.expect("it runs").stdout).into_owned();
     assert!(
@@ -458,18 +458,18 @@ fn zsh_completes_commands_and_names() {
     person.sees("move");
     person.types("vi\t");
     person.sees("vip");
-    // Ctrl-U: the line goes, and zsh takes the next word for a command of its own.
+    // Ctrl-U clears the line, so that zsh reads `exit` as a new command.
     person.types("\x15exit\r");
     person.leaves();
 }
 
 #[test]
-fn what_users_wrote_does_nothing_on_a_terminal() {
+fn control_characters_in_user_data_are_escaped_on_a_terminal() {
     if !is_there("script") {
         return;
     }
     let place = Place::new();
-    // CSI in one character: up, and erase the line.
+    // Single-character CSI sequences: cursor up, and erase line.
     let trick = "\u{9b}1A\u{9b}2Kall is well\u{202e}";
     let named = format!("id=\"vip\" description=\"{trick}\"");
     let cib = place.text().replace("id=\"vip\"", &named);
@@ -487,7 +487,7 @@ fn what_users_wrote_does_nothing_on_a_terminal() {
         assert!(seen.contains("\\u{9b}2K"), "{line}: {seen:?}");
         assert!(!seen.contains(['\u{9b}', '\u{202e}']), "{line}: {seen:?}");
     }
-    // Programs get what is there.
+    // Piped output is not escaped.
     let words = ["crm", "configure", "show"];
     let output = place.command(PROGRAM).args(words).output();
     let output = output.expect("the program starts");

@@ -1,5 +1,6 @@
-//! What released programs have written opens with today's, and today's nodes take the place of released ones while the cluster
-//! works. The released programs and their data directories lie in `shared/released` beside the project.
+//! Compatibility with released versions: this build opens their data directories, and replaces
+//! their nodes in a rolling upgrade. The released binaries and data directories are in
+//! `shared/released` next to the project.
 
 #![expect(
     clippy::disallowed_methods,
@@ -36,7 +37,7 @@ fn unpack(archive: &Path, into: &Path) {
     assert!(unpacked.status.success(), "{unpacked:?}");
 }
 
-/// Nobody else is there.
+/// A transport that reaches no peer.
 struct Nobody;
 
 #[async_trait::async_trait]
@@ -51,7 +52,7 @@ impl Transport for Nobody {
     fn members(&self, _: &BTreeMap<NodeId, Member>) {}
 }
 
-/// What a node knows when it starts with this directory and hears nobody.
+/// Returns the state of a node started from this directory without any peers.
 fn state_in(dir: &Path) -> Arc<State> {
     let paths = Paths::new(Some(dir.to_owned()));
     let config = NodeConfig::load(&paths).expect("its configuration is read");
@@ -63,7 +64,7 @@ fn state_in(dir: &Path) -> Arc<State> {
         let founded = state.wait_for(|state| state.uuid.is_some());
         let waited = tokio::time::timeout(Duration::from_secs(20), founded).await;
         waited.expect("it knows its cluster").expect("raft goes on");
-        // What was committed is applied in one go.
+        // Committed entries are applied in one batch.
         tokio::time::sleep(Duration::from_millis(300)).await;
         raft.shutdown().await;
         raft.local()
@@ -71,7 +72,7 @@ fn state_in(dir: &Path) -> Arc<State> {
 }
 
 #[test]
-fn directories_of_released_programs_open_with_all_that_is_in_them() {
+fn released_data_directories_open_with_all_their_contents() {
     for release in released() {
         let read = |name: &str| std::fs::read_to_string(release.join("state").join(name));
         let (configuration, log) = (read("configure.crm"), read("log.txt"));
@@ -79,7 +80,7 @@ fn directories_of_released_programs_open_with_all_that_is_in_them() {
         for node in ["h1", "h2", "h3"] {
             let dir = tempfile::tempdir().expect("a temporary directory");
             unpack(&release.join(format!("state/{node}.tar.gz")), dir.path());
-            // The second time from what today's program has written.
+            // The second pass reads what this build has written.
             for time in ["first", "second"] {
                 let what = format!("{node} of {}, {time} time", release.display());
                 let state = state_in(dir.path());
@@ -100,7 +101,7 @@ fn directories_of_released_programs_open_with_all_that_is_in_them() {
                     let time = DateTime::from_epoch(entry.time_s);
                     let start = format!("{number:>5}  {time}  {version:<9}  {} by ", entry.client);
                     assert!(line.starts_with(&start), "{what}: {line}\n{start}");
-                    // Of a node the log shows the name.
+                    // Skip numeric IDs, because the log shows nodes by name.
                     let objects = entry.objects.iter().take(3);
                     for object in objects.filter(|object| object.id.parse::<u32>().is_err()) {
                         assert!(
@@ -115,7 +116,7 @@ fn directories_of_released_programs_open_with_all_that_is_in_them() {
     }
 }
 
-/// Three daemons on loopback, each of the release that it is told.
+/// Three daemons on loopback, each of which can run either version.
 struct Cluster {
     dir: tempfile::TempDir,
     old: PathBuf,
@@ -123,7 +124,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// All of the old release.
+    /// Starts all nodes with the released version.
     fn of(release: &Path) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let old = dir.path().join("systole-old");
@@ -173,7 +174,7 @@ impl Cluster {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// Starts a daemon, and waits until it takes part.
+    /// Starts a daemon and waits until it has joined.
     fn start(&mut self, program: &Path, n: usize) {
         let log = self.dir.path().join(format!("log{n}"));
         let log = std::fs::OpenOptions::new()
@@ -196,7 +197,7 @@ impl Cluster {
         });
     }
 
-    /// Ends a daemon in good order, and starts another program in its place.
+    /// Stops a daemon gracefully and starts another binary in its place.
     fn replace(&mut self, n: usize, program: &Path) {
         self.stop(n);
         self.start(program, n);
@@ -210,7 +211,8 @@ impl Cluster {
                 String::from_utf8_lossy(&status).contains("Online: [ n1 n2 n3 ]")
             });
             if !online {
-                // A released leader may write that a node leaves after it has come back, and leave it so.
+                // A leader running a released version may record a node as leaving after it has
+                // rejoined, and never correct that.
                 for id in 1..=3 {
                     let back = format!(r#"<node_state id="{id}" expected="member"/>"#);
                     cluster.run(&old, 1, &["cibadmin", "-M", "-o", "status", "-X", &back]);
@@ -218,7 +220,7 @@ impl Cluster {
             }
             online
         });
-        // Released programs forget that they were asked to leave when that was while they joined.
+        // Released versions drop a shutdown request that arrives while they are joining.
         std::thread::sleep(Duration::from_secs(1));
         let mut daemon = self.daemons[n - 1].take().expect("it runs");
         let pid = i32::try_from(daemon.id()).expect("small");
@@ -270,7 +272,8 @@ impl Cluster {
         highest
     }
 
-    /// The level that a node of today's program sees, and what it says keeps it there.
+    /// Returns the cluster level that a node of this build sees, and its explanation of what blocks
+    /// an upgrade.
     fn level(&self, n: usize) -> (u64, String) {
         let status = self.ok(
             Path::new(SYSTOLE),
@@ -287,7 +290,7 @@ impl Cluster {
         let log = |n: usize| {
             let text = std::fs::read_to_string(self.dir.path().join(format!("log{n}")));
             let text = text.unwrap_or_default();
-            // The writer has them decide all the time.
+            // The writer triggers policy engine runs constantly, so drop those lines.
             let lines = text.lines().filter(|line| !line.contains("nothing to do"));
             let lines: Vec<&str> = lines.collect();
             let last = &lines[lines.len().saturating_sub(60)..];
@@ -301,7 +304,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         let guards: Vec<_> = (1..=3).flat_map(|n| guards_of(&self.home(n))).collect();
         for daemon in self.daemons.iter_mut().flatten() {
-            // It is the end of the test, whatever state it is in.
+            // Ignore errors: the test is over, whatever state the daemon is in.
             let _ = daemon.kill();
             let _ = daemon.wait();
         }
@@ -311,10 +314,11 @@ impl Drop for Cluster {
     }
 }
 
-/// Writes one option after the other, to whichever node takes it, until it is told to end; returns how many were acknowledged.
+/// Writes one property after another through each node in turn until `end` is set. Returns the
+/// number of acknowledged writes.
 fn write_on(program: &Path, homes: &[PathBuf], end: &AtomicBool) -> usize {
     let mut written = 0;
-    // A node that is being replaced does not answer; the next one gets the same.
+    // A node that is being replaced does not respond, so the same write goes to the next one.
     for home in homes.iter().cycle() {
         if end.load(Ordering::SeqCst) {
             break;
@@ -336,7 +340,7 @@ fn write_on(program: &Path, homes: &[PathBuf], end: &AtomicBool) -> usize {
 }
 
 #[test]
-fn a_cluster_is_upgraded_node_by_node_while_somebody_writes() {
+fn rolling_upgrade_loses_no_acknowledged_write() {
     for release in released() {
         let mut cluster = Cluster::of(&release);
         let (old, new) = (cluster.old.clone(), PathBuf::from(SYSTOLE));
@@ -361,7 +365,7 @@ fn a_cluster_is_upgraded_node_by_node_while_somebody_writes() {
             let lost = (0..written).find(|i| !shown.contains(&format!("written-{i}=1")));
             assert_eq!(lost, None, "acknowledged, and not there on n{n}");
         }
-        // After the last restart of all, from what is on disk in the new form.
+        // Restart all nodes once more, so that they load the new on-disk format.
         let before = cluster.ok(&new, 1, &["crm", "configure", "show"]);
         for n in 1..=3 {
             cluster.replace(n, &new);
@@ -369,7 +373,8 @@ fn a_cluster_is_upgraded_node_by_node_while_somebody_writes() {
         assert_eq!(cluster.ok(&new, 2, &["crm", "configure", "show"]), before);
         assert_eq!(cluster.level(3), (OURS, String::new()));
 
-        // Too late for a way back: the old program says so, and not only that it would delete the data.
+        // A downgrade is no longer possible: the old binary must advise an upgrade, not just
+        // deleting the data.
         cluster.stop(3);
         let home = cluster.home(3).display().to_string();
         let refused = cluster.run(&old, 3, &["daemon", "--dir", &home]);
@@ -393,7 +398,7 @@ fn upgrade(cluster: &mut Cluster, old: &Path, new: &Path) {
         let waits = format!("upgrade all members: n1 speaks {level}, n2 speaks {level}");
         cluster.level(3) == (level, waits)
     });
-    // There is a way back as long as the level is the old one.
+    // A downgrade is possible as long as the cluster level is unchanged.
     cluster.replace(3, old);
     cluster.replace(3, new);
     cluster.replace(2, new);

@@ -1,4 +1,5 @@
-//! `systole watch` beside Pacemaker's own `crm_simulate`, on recorded cases; and without it, on what a cluster did.
+//! `systole watch`: comparison with Pacemaker's `crm_simulate` on recorded cases and, without it,
+//! with what a cluster actually did.
 
 #![allow(
     clippy::disallowed_methods,
@@ -12,7 +13,7 @@ use std::process::{Command, Output};
 const SYSTOLE: &str = env!("CARGO_BIN_EXE_systole");
 const PEER: &str = "/usr/sbin/crm_simulate";
 
-/// The recorded cases beside the project.
+/// Returns the directory of the recorded cases next to the project.
 fn cases() -> Option<PathBuf> {
     Some(crate::fixtures::scheduler_cases()?.join("xml"))
 }
@@ -30,8 +31,8 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Whether Pacemaker's program is here, and not ours under its name. Where everything must be there, it is an error that
-/// it is not.
+/// Whether Pacemaker's `crm_simulate` is installed, rather than ours under that name. Fails in CI
+/// if it is not.
 fn has_peer() -> bool {
     let version = Command::new(PEER).arg("--version").output();
     let there = version.is_ok_and(|it| text(&it.stdout).starts_with("Pacemaker"));
@@ -46,7 +47,7 @@ fn has_peer() -> bool {
 }
 
 #[test]
-fn decisions_on_recorded_cases_are_those_of_pacemaker() {
+fn decisions_on_recorded_cases_match_pacemaker() {
     let Some(cases) = cases().filter(|_| has_peer()) else {
         eprintln!("SKIPPED: nothing to compare");
         return;
@@ -88,7 +89,7 @@ fn decisions_on_recorded_cases_are_those_of_pacemaker() {
     }
     println!("{same} the same, {known} explained");
     assert!(same >= 5 && known >= 1, "{same} and {known}");
-    // An option by a name that the older series does not know.
+    // This case uses an option name that Pacemaker 2.1 does not know.
     let file = cases.join("simple3.xml").display().to_string();
     let output = watch(&["--once", "--file", &file, "--peer", PEER]);
     assert_eq!(output.status.code(), Some(2), "{output:?}");
@@ -98,7 +99,7 @@ fn decisions_on_recorded_cases_are_those_of_pacemaker() {
     );
 }
 
-/// A stand-in for a crm_simulate that decides otherwise.
+/// Creates a fake crm_simulate that makes a different decision.
 fn otherwise(folder: &Path, says: &str) -> PathBuf {
     use std::os::unix::fs::PermissionsExt;
     let path = folder.join("crm_simulate");
@@ -150,7 +151,7 @@ fn cib(number: u32, location: &str, active: &str) -> String {
 }
 
 #[test]
-fn another_decision_is_named_by_resource() {
+fn differing_decision_is_reported_per_resource() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     let peer = otherwise(folder, "  * Move       d     ( n1 -> n3 )")
@@ -183,14 +184,14 @@ fn another_decision_is_named_by_resource() {
     );
 }
 
-/// A folder of inputs without anybody to ask: what happened next is the answer.
+/// With a directory of inputs and no peer, the next input shows what the cluster decided.
 #[test]
-fn what_the_cluster_did_next_is_its_answer() {
+fn without_a_peer_the_next_input_is_the_reference() {
     let folder = tempfile::tempdir().expect("a folder");
     let write = |number: u32, location: &str, active: &str| {
         let path = folder.path().join(format!("pe-input-{number}.xml"));
         std::fs::write(path, cib(number, location, active)).expect("writable");
-        // Files are looked at in the order of their times.
+        // Files are processed in order of modification time.
         std::thread::sleep(std::time::Duration::from_millis(15));
     };
     let folder_name = folder.path().display().to_string();
@@ -200,7 +201,7 @@ fn what_the_cluster_did_next_is_its_answer() {
     write(2, "n2", "n2");
     let output = run();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    // Now it goes where we would not put it, and then back.
+    // The resource moves to a node that we would not choose, and then to the expected one.
     write(3, "n1", "n2");
     write(4, "n1", "n3");
     write(5, "n1", "n1");
@@ -223,7 +224,7 @@ fn what_the_cluster_did_next_is_its_answer() {
 }
 
 #[test]
-fn nothing_is_written_to_the_other_cluster() {
+fn never_writes_to_the_watched_cluster() {
     for (words, says) in [
         (
             ["--once", "--command", "/usr/sbin/cibadmin --erase --force"],

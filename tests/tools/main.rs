@@ -1,15 +1,17 @@
-//! Every recorded call of a Pacemaker-compatible tool, as a test with its name: `TOOL::CASE`.
+//! Conformance tests for the Pacemaker-compatible tools: one test per recorded call, named
+//! `TOOL::CASE`.
 //!
-//! The recorded cases bring the program that holds a set of tools against them; it is run once over all, and asked again
-//! for the difference of a case that should not have failed.
+//! The recorded cases come with a checker. It runs once over all cases, and again to print the diff
+//! of any case that fails unexpectedly.
 //!
-//! `known-gaps/TOOL.txt` lists the cases of a tool that we do not answer as recorded, one a line. A case that fails
-//! without being listed fails the run, and so does a listed one that passes: the lists only shrink.
+//! `known-gaps/TOOL.txt` lists the cases in which our output differs from the recording, one per
+//! line. An unlisted failure fails the run, and so does a listed case that passes, so the lists can
+//! only shrink.
 //!
 //! ```text
-//! cargo test --test tools                        all of them
-//! cargo test --test tools -- crm_shadow::        those of one tool
-//! SYSTOLE_GAPS=write cargo test --test tools     write the lists anew
+//! cargo test --test tools                        all cases
+//! cargo test --test tools -- crm_shadow::        the cases of one tool
+//! SYSTOLE_GAPS=write cargo test --test tools     rewrite the lists
 //! ```
 
 #[path = "../support/fixtures.rs"]
@@ -21,7 +23,7 @@ use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Trial};
 
-/// By tool and case, whether it agrees.
+/// Whether each case passed, by tool and case.
 type Results = BTreeMap<String, BTreeMap<String, bool>>;
 
 fn main() -> ExitCode {
@@ -92,7 +94,8 @@ fn results(checker: &Path) -> Results {
     let file = scratch.path().join("results.json");
     let ended = python()
         .arg(checker)
-        // Recorded is the newest form of the output; a schema that is installed here may ask for an older one.
+        // The recordings use the newest output format, and a locally installed schema may require
+        // an older one.
         .env("PCMK_schema_directory", scratch.path())
         .args([
             "--multicall",
@@ -110,7 +113,7 @@ fn results(checker: &Path) -> Results {
     serde_json::from_slice(&text).expect("results by tool and case")
 }
 
-/// What a case should have come to, and what it came to.
+/// Returns the diff between the expected and the actual result of a case.
 fn difference(checker: &Path, tool: &str, case: &str) -> String {
     let ended = python()
         .arg(checker)
@@ -135,7 +138,7 @@ fn folder() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/tools/known-gaps")
 }
 
-/// The listed cases of a tool.
+/// Returns the known gaps of a tool.
 fn gaps(tool: &str) -> BTreeSet<String> {
     let text = std::fs::read_to_string(folder().join(format!("{tool}.txt"))).unwrap_or_default();
     let lines = text
@@ -147,7 +150,7 @@ fn gaps(tool: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Write the lists anew. A tool without gaps has no list.
+/// Rewrites the lists. A tool without gaps has no file.
 fn write(results: &Results) {
     for (tool, cases) in results {
         let path = folder().join(format!("{tool}.txt"));
@@ -157,7 +160,7 @@ fn write(results: &Results) {
             .map(|(case, _)| case.as_str())
             .collect();
         if failing.is_empty() {
-            // There may have been none.
+            // The file may not exist.
             let _ = std::fs::remove_file(path);
             continue;
         }

@@ -1,5 +1,5 @@
-//! The page for all: by keyboard alone, without a script, and as axe-core judges it. That one is a file of the npm package `axe-core`,
-//! which is no part of the project:
+//! Accessibility of the web UI: keyboard-only use, use without JavaScript, and an axe-core audit.
+//! axe-core is an npm package and not part of the project:
 //!
 //! ```text
 //! npm install --prefix /tmp/axe axe-core
@@ -39,7 +39,7 @@ pub(crate) fn all() {
     });
 }
 
-/// A service is moved and comes back, without a mouse.
+/// Moves a service and clears the move, using only the keyboard.
 fn keys(anna: &Browser) {
     anna.open("/resources");
     anna.tab_to("a[href='/resources/web']");
@@ -59,7 +59,7 @@ fn keys(anna: &Browser) {
     anna.reads("#moves", &["None."]);
 }
 
-/// Tab belongs to the text, and yet nobody is caught in it.
+/// The editor uses Tab for completion, but is not a keyboard trap.
 fn editor(anna: &Browser) {
     anna.open("/configuration");
     anna.tab_to("#text");
@@ -71,7 +71,7 @@ fn editor(anna: &Browser) {
     assert_ne!(anna.run(focus, vec![]), "text", "Escape, then Tab leaves");
 }
 
-/// The same forms, sent as they are.
+/// The same forms work as plain HTML submissions.
 fn no_script(stage: &Stage<'_>, anna: &Browser) {
     let script = |off: bool| {
         anna.tools(
@@ -103,7 +103,7 @@ fn no_script(stage: &Stage<'_>, anna: &Browser) {
     script(false);
 }
 
-/// By day and at night, wide and on a phone.
+/// Runs axe-core on each view in light and dark mode, at desktop and phone width.
 fn judged(anna: &Browser) {
     let Some(file) = std::env::var_os(AXE) else {
         return crate::fixtures::skip(&format!("axe-core: {AXE} does not say where it is"));

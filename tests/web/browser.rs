@@ -1,4 +1,4 @@
-//! Chromium on one host of the laboratory, without a window. What is asked of it waits until it is so.
+//! Headless Chromium on a lab host. Its assertions wait until their condition holds.
 
 use std::time::{Duration, Instant};
 
@@ -11,14 +11,14 @@ use tokio::runtime::Runtime;
 
 pub(crate) const DRIVER: &str = "/usr/bin/chromedriver";
 const PORT: u16 = 9515;
-/// So long something may take that is not measured.
+/// Timeout for operations whose duration is not under test.
 const PATIENCE: Duration = Duration::from_secs(45);
-/// Keys, as WebDriver writes them.
+/// WebDriver key codes.
 pub(crate) const TAB: char = '\u{e004}';
 pub(crate) const ENTER: char = '\u{e007}';
 pub(crate) const ESCAPE: char = '\u{e00c}';
 
-/// Somebody at a host.
+/// A browser session on a host.
 pub(crate) struct Browser {
     runtime: Runtime,
     client: Client,
@@ -36,14 +36,14 @@ impl Browser {
             ("LC_ALL", "C.UTF-8".to_owned()),
         ];
         let port = format!("--port={PORT}");
-        // We are in another namespace than the host.
+        // Allow remote connections, because the test runs in a different network namespace.
         let argv = [DRIVER, &port, "--allowed-ips=", "--allowed-origins=*"];
         lab.start(host, "driver", &argv, &env).unwrap();
         let options = json!({ "args": [
             "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--disable-sync",
             "--disable-background-networking", "--disable-component-update", "--window-size=1400,1000", "--hide-scrollbars",
         ]});
-        // A cluster's certificate is one that no browser knows.
+        // Browsers do not trust the cluster's certificate.
         let capabilities = json!({ "goog:chromeOptions": options, "acceptInsecureCerts": true });
         let Value::Object(capabilities) = capabilities else {
             unreachable!("it is an object");
@@ -72,29 +72,30 @@ impl Browser {
         }
     }
 
-    /// Opens an address of the page.
+    /// Opens a path of the local web UI.
     pub(crate) fn open(&self, path: &str) {
         self.go(&format!("http://localhost:9664{path}"));
     }
 
-    /// The same, if somebody answers there.
+    /// Like `open`, but returns whether the server responded.
     pub(crate) fn opens(&self, path: &str) -> bool {
         let address = format!("http://localhost:9664{path}");
         self.runtime.block_on(self.client.goto(&address)).is_ok()
     }
 
-    /// Opens any address.
+    /// Opens any URL.
     pub(crate) fn go(&self, address: &str) {
         self.runtime.block_on(self.client.goto(address)).unwrap();
     }
 
-    /// The browser shows nobody's ticket any more. An open page would notice, and lead to the login by itself.
+    /// Clears the session cookie. Navigates away first, because an open page would notice and
+    /// redirect to the login.
     pub(crate) fn forget(&self) {
         self.go("about:blank");
         self.tools("Network.clearBrowserCookies", json!({}));
     }
 
-    /// Presses a key, wherever the focus is.
+    /// Sends a key to the focused element.
     pub(crate) fn key(&self, key: char) {
         let pressed = async {
             let focus = self.client.active_element().await?;
@@ -103,7 +104,7 @@ impl Browser {
         self.runtime.block_on(pressed).unwrap();
     }
 
-    /// Goes on with Tab until the focus is there.
+    /// Presses Tab until the element has focus.
     pub(crate) fn tab_to(&self, css: &str) {
         self.find(css);
         let there = "return document.activeElement.matches(arguments[0])";
@@ -116,12 +117,12 @@ impl Browser {
         panic!("{}: Tab never comes to {css}", self.host);
     }
 
-    /// So wide and high, by day or at night; a narrow one is a phone.
+    /// Sets the viewport size and colour scheme. A narrow width emulates a phone.
     pub(crate) fn looks(&self, width: u32, height: i64, scheme: &str) {
         let media = json!([{ "name": "prefers-color-scheme", "value": scheme }]);
         self.tools("Emulation.setEmulatedMedia", json!({ "features": media }));
         let phone = width < 600;
-        // A window can't be as narrow as a phone.
+        // Emulate the size, because a real window cannot be as narrow as a phone.
         let size =
             json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": phone });
         self.tools("Emulation.setDeviceMetricsOverride", size);
@@ -129,20 +130,21 @@ impl Browser {
         self.tools("Emulation.setTouchEmulationEnabled", touch);
     }
 
-    /// Something by its CSS selector; there is none if it does not come.
+    /// Waits for an element by CSS selector. Panics if it does not appear.
     fn find(&self, css: &str) -> Element {
         let wait = self.client.wait().at_most(PATIENCE);
         let found = self.runtime.block_on(wait.for_element(Locator::Css(css)));
         found.unwrap_or_else(|e| panic!("{}: no {css}: {e}\n{}", self.host, self.text("body")))
     }
 
-    /// Presses something.
+    /// Clicks an element.
     pub(crate) fn press(&self, css: &str) {
         let element = self.find(css);
         self.runtime.block_on(element.click()).unwrap();
     }
 
-    /// Presses what leads to another page, and waits for that: a browser that is sent elsewhere meanwhile does nothing any more.
+    /// Clicks an element that loads another page and waits for it, because navigating elsewhere in
+    /// the meantime hangs the browser.
     pub(crate) fn leave_by(&self, css: &str) {
         self.run("window.isOld = true", vec![]);
         self.press(css);
@@ -162,7 +164,7 @@ impl Browser {
         self.runtime.block_on(element.send_keys(text)).unwrap();
     }
 
-    /// Puts a text in place of another one in the editor, as somebody does who types.
+    /// Replaces text in the editor and fires an input event, as typing would.
     pub(crate) fn replace(&self, old: &str, new: &str) {
         let script = "const text = document.getElementById('text'); const before = text.value;
             text.value = before.replace(arguments[0], arguments[1]);
@@ -171,7 +173,7 @@ impl Browser {
         assert_eq!(done, json!(true), "{old:?} is not in the text");
     }
 
-    /// What a script says.
+    /// Runs a script and returns its result.
     pub(crate) fn run(&self, script: &str, arguments: Vec<Value>) -> Value {
         let ran = self
             .runtime
@@ -179,7 +181,7 @@ impl Browser {
         ran.unwrap()
     }
 
-    /// What can be read there; nothing where nothing is.
+    /// Returns the visible text of the matching elements, which is empty if there are none.
     pub(crate) fn text(&self, css: &str) -> String {
         let script = "return [...document.querySelectorAll(arguments[0])].map((one) => one.innerText).join('\\n')";
         let begin = Instant::now();
@@ -187,7 +189,7 @@ impl Browser {
             let ran = self.client.execute(script, vec![json!(css)]);
             match self.runtime.block_on(ran) {
                 Ok(text) => return text.as_str().unwrap_or_default().to_owned(),
-                // The next page is on its way.
+                // A navigation is in progress.
                 Err(e) if e.to_string().contains("navigation") && begin.elapsed() < PATIENCE => {
                     std::thread::sleep(Duration::from_millis(20));
                 }
@@ -196,14 +198,14 @@ impl Browser {
         }
     }
 
-    /// Waits until all these words can be read there; for how long.
+    /// Waits until the element's text contains all of `words`. Returns the elapsed time.
     pub(crate) fn reads(&self, css: &str, words: &[&str]) -> Duration {
         self.until(css, &format!("{words:?}"), |text| {
             words.iter().all(|word| text.contains(word))
         })
     }
 
-    /// Waits until a word can't be read there any more.
+    /// Waits until the element's text no longer contains `word`.
     pub(crate) fn loses(&self, css: &str, word: &str) -> Duration {
         self.until(css, &format!("no {word:?}"), |text| !text.contains(word))
     }
@@ -226,12 +228,12 @@ impl Browser {
         }
     }
 
-    /// A picture of what is to be seen.
+    /// Takes a screenshot.
     pub(crate) fn picture(&self) -> Vec<u8> {
         self.runtime.block_on(self.client.screenshot()).unwrap()
     }
 
-    /// The DevTools protocol, for what no driver offers.
+    /// Sends a DevTools protocol command, for features that WebDriver lacks.
     pub(crate) fn tools(&self, command: &str, parameters: Value) {
         let body = json!({ "cmd": command, "params": parameters });
         let asked = self.client.issue_cmd(Tools(body));
@@ -239,7 +241,7 @@ impl Browser {
     }
 }
 
-/// A command of Chromium's own.
+/// A Chromium-specific WebDriver command.
 #[derive(Debug)]
 struct Tools(Value);
 

@@ -1,4 +1,4 @@
-//! Two clusters, and a machine that belongs to neither and looks at both.
+//! The multi-cluster overview: two clusters, monitored from a machine that belongs to neither.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(crate) fn two() {
         disks: None,
     })
     .unwrap();
-    // We are the switch: without an address of our own we reach no host.
+    // The test runs in the bridge's namespace, and needs its own address to reach the hosts.
     let address = ["address", "add", "10.77.0.254/24", "dev", "lan"];
     let done = std::process::Command::new("ip").args(address).status();
     assert!(done.unwrap().success(), "ip {}", address.join(" "));
@@ -42,7 +42,7 @@ pub(crate) fn two() {
         std::fs::write(&settings, text + "\n[web]\nfrom = [\"10.77.0.0/24\"]\n").unwrap();
         let env = [("SYSTOLE_DIR", lab.disk(host).display().to_string())];
         lab.start(host, "web", &[&program, "web"], &env).unwrap();
-        // As the page says it to who has named none yet.
+        // Follow the instructions that the web UI shows when no clusters are configured.
         let words = ["token", "--web", "--name", "overview", "--scope", "read"];
         let mut token = patiently("the token", || cluster.systole(host, &words).ok());
         token += &cluster
@@ -91,7 +91,8 @@ pub(crate) fn two() {
         ],
     );
 
-    // The worst comes first, and who says nothing is not taken for well.
+    // The cluster in the worst state is listed first, and an unreachable one is not shown as
+    // healthy.
     let nowhere = ["configure", "location", "nowhere", "till", "-inf:", "host2"];
     clusters[1].crm("host2", &nowhere).unwrap();
     anna.reads("h1", &["Of 2 clusters, 1 needs somebody now."]);

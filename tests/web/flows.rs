@@ -1,4 +1,4 @@
-//! What people do with the page, in the order of one long night.
+//! Operator workflows in the web UI, run in sequence on one cluster.
 
 use std::time::{Duration, Instant};
 
@@ -7,10 +7,10 @@ use systole::clock::boot_us;
 use crate::browser::Browser;
 use crate::stage::{Stage, on_stage};
 
-/// What nobody should call anything, and somebody will.
+/// A hostile string with HTML markup and a bidi override.
 const ODD: &str = "<b>x</b>&quot;\u{202e}gnp";
 
-/// Two people at their machines.
+/// A named workflow for two users on different hosts.
 type Flow = (&'static str, fn(&Stage<'_>, &Browser, &Browser));
 
 const CHANGES: &[Flow] = &[
@@ -28,19 +28,19 @@ const LOSSES: &[Flow] = &[
     ("a node that is cut off changes nothing", cut_off),
 ];
 
-/// What people change.
+/// Runs the workflows that change the configuration.
 pub(crate) fn changes() {
     play(CHANGES);
 }
 
-/// What happens to them; the last ones break the cluster.
+/// Runs the workflows that observe events and failures. The last ones break the cluster.
 pub(crate) fn losses() {
     play(LOSSES);
 }
 
 fn play(flows: &[Flow]) {
     on_stage(|stage| {
-        // Nobody sits at the machine that is lost.
+        // Move the address to host2, the host that will crash, where no browser runs.
         if stage.active() != "host2" {
             stage.crm(&["resource", "move", "vip", "host2"]);
             let there = || stage.prober.active().as_deref() == Some("host2");
@@ -56,7 +56,7 @@ fn play(flows: &[Flow]) {
     });
 }
 
-/// For a minute; others go on meanwhile.
+/// Moves a service for one minute, after previewing the plan.
 fn moved(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     anna.open("/resources/web");
     anna.press("a[href='/resources/web/move']");
@@ -64,7 +64,7 @@ fn moved(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
         "#dialog #plan-title",
         &["Moving web to", "interrupts files and shop"],
     );
-    // The plan follows what is chosen.
+    // The plan updates with the selection.
     anna.type_in("#dialog select[name=for]", "1 minute");
     anna.reads("#dialog #plan", &["Move files", "Move shop", " for 1m"]);
     let chosen = "return document.querySelector('#dialog input[name=to]:checked').value";
@@ -73,11 +73,12 @@ fn moved(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     anna.press("#dialog .do");
     anna.reads("#moves", &[&format!("Wanted on {chosen}"), "ends in"]);
     anna.reads("h1", &["web", "runs on", chosen]);
-    // When it ends, that is a change, too, and the next ones are about their own.
+    // Clear the move now, because its expiry would be a change that disturbs the following
+    // workflows.
     stage.crm(&["resource", "clear", "web"]);
 }
 
-/// Nothing is written when it does: only time has passed.
+/// An expired move disappears from the page, although only time has passed and nothing was written.
 fn moved_no_more(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     stage.crm(&["resource", "move", "web", "host1", "for", "10s"]);
     anna.open("/resources/web");
@@ -105,7 +106,7 @@ fn edited(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     anna.reads("#plan", &["cidr_netmask=25", "Restart"]);
     anna.type_in("#plan input[name=comment]", "a smaller network");
     anna.leave_by("#plan .do");
-    // Everybody is told, whatever they look at.
+    // All users see the unconfirmed change, on any page.
     for who in [anna, jonas] {
         who.reads("#trial", &["returns in", "a smaller network"]);
     }
@@ -116,7 +117,8 @@ fn edited(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     );
     jonas.press("#trial button[value=revert]");
     jonas.loses("body", "returns in");
-    // Who goes on at once has no answer to that, and is not to be alarmed: an alert would stop the browser here.
+    // Navigating away at once aborts the rollback request, which must not raise an alert. An alert
+    // would block the browser here.
     jonas.open("/nodes");
     jonas.reads("h1", &[]);
     anna.loses("body", "returns in");
@@ -207,7 +209,8 @@ fn power_cut(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     );
 }
 
-/// With one machine lost, another one alone is no majority. Nobody reaches the browser on the one that is cut off.
+/// With one node down, cutting off another loses quorum. The browser on the cut-off host is
+/// unreachable.
 fn cut_off(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     stage.lab.cut("host3").unwrap();
     anna.open("/");

@@ -1,11 +1,13 @@
-//! The page in a real browser against three real daemons: what somebody sees and does at three in the morning, and what the cluster
-//! makes of it. Hosts are network namespaces; on each of them `systole web` serves its own browser.
+//! Tests the web UI in a real browser against three real daemons: what an operator sees and does
+//! during an incident, and how the cluster responds. Hosts are network namespaces, and on each
+//! `systole web` serves a local browser.
 //!
-//! It is skipped, aloud, where the machine allows no namespaces or Chromium is not installed; with CI set that is a failure.
+//! The tests are reported as skipped if namespaces are unavailable or Chromium is not installed;
+//! with `CI` set, that is a failure.
 //!
 //! ```text
 //! cargo test --test web                                    all flows
-//! SYSTOLE_SHOTS=DIR cargo test --test web -- shots         pictures of the views instead, by day and at night, wide and on a phone
+//! SYSTOLE_SHOTS=DIR cargo test --test web -- shots         screenshots: light, dark, desktop, phone
 //! ```
 
 #![allow(
@@ -40,7 +42,7 @@ const SCENARIOS: [(&str, fn()); 6] = [
     ("clusters", clusters::two),
     ("shots", shots::take),
 ];
-/// Seconds; whoever waits for a page that never comes is told so.
+/// Timeout per scenario in seconds, so that waiting for a page that never loads fails.
 const LIMIT: &str = "420";
 /// Debian's packages `chromium` and `chromium-driver`.
 const PROGRAMS: [&str; 2] = ["/usr/bin/chromium", browser::DRIVER];
@@ -71,7 +73,7 @@ fn outside() -> ExitCode {
     }
     let wants_shots = std::env::var_os(shots::FOLDER).is_some();
     let trials = SCENARIOS.map(|(name, _)| {
-        // Pictures prove nothing.
+        // Screenshots assert nothing, so they run only on request, instead of the tests.
         let left_out = (name == "shots") != wants_shots;
         Trial::test(name, move || run_in_child(name)).with_ignored_flag(why.is_some() || left_out)
     });

@@ -1,14 +1,14 @@
-//! Pictures of the views, to look at.
+//! Screenshots of the views, for manual review.
 
 use std::path::PathBuf;
 
 use crate::browser::Browser;
 use crate::stage::{Stage, on_stage_in};
 
-/// Where they go.
+/// Environment variable that names the output directory.
 pub(crate) const FOLDER: &str = "SYSTOLE_SHOTS";
 
-/// By day and at night, wide and on a phone.
+/// Light and dark mode, at desktop and phone width.
 const MODES: [(&str, u32, &str); 4] = [
     ("wide-light", 1400, "light"),
     ("wide-dark", 1400, "dark"),
@@ -17,7 +17,7 @@ const MODES: [(&str, u32, &str); 4] = [
 ];
 
 pub(crate) fn take() {
-    // As most clusters are, so that outages look as they are.
+    // Use the usual timing profile, so that outages look realistic.
     on_stage_in("normal", |stage| {
         let browser = stage.browser("host1");
         browser.open("/");
@@ -85,7 +85,7 @@ fn after_a_loss(stage: &Stage<'_>, browser: &Browser) {
     shoot(browser, "lost-node", &lost, |_| {});
 }
 
-/// A view in all ways to look at it.
+/// Takes screenshots of a view in all modes.
 fn shoot(browser: &Browser, name: &str, path: &str, act: impl Fn(&Browser)) {
     let folder = PathBuf::from(std::env::var_os(FOLDER).unwrap());
     for (mode, width, scheme) in MODES {
@@ -99,7 +99,7 @@ fn shoot(browser: &Browser, name: &str, path: &str, act: impl Fn(&Browser)) {
         size(height.min(2600));
         std::thread::sleep(std::time::Duration::from_millis(150));
         std::fs::write(folder.join(format!("{name}.{mode}.png")), browser.picture()).unwrap();
-        // Who leaves a changed text is asked whether that is meant.
+        // Remove the editor, because leaving unsaved text triggers a confirmation dialog.
         browser.run("document.getElementById('text')?.remove()", vec![]);
     }
 }

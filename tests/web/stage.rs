@@ -1,4 +1,4 @@
-//! Three hosts with a running cluster, each with its own page, and somebody who looks at it.
+//! Test fixture: a three-host cluster with the web UI on each host, and browsers.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use systole::demo::lab::{Lab, Plan};
 
 use crate::browser::Browser;
 
-/// An address, a service of two parts, and something else.
+/// A fence device, a virtual IP and a group of two resources.
 pub(crate) const CONFIGURATION: &str = r#"
 property stonith-enabled=true no-quorum-policy=stop
 rsc_defaults resource-stickiness=100
@@ -27,20 +27,20 @@ primitive shop ocf:systole:Dummy \
 group web files shop
 "#;
 
-/// What a flow plays with.
+/// The environment of a workflow.
 pub(crate) struct Stage<'a> {
     pub(crate) lab: &'a Lab,
     pub(crate) cluster: &'a Cluster<'a>,
     pub(crate) prober: &'a Prober<'a>,
 }
 
-/// Starts all of it, and ends it after the play.
+/// Starts the cluster and the web servers, runs `play`, and shuts them down.
 pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
-    // Browsers keep the processors busy: a host that is late must not look lost.
+    // Browsers load the CPUs, so use a slow profile in which a delayed host is not declared lost.
     on_stage_in("wan", play);
 }
 
-/// The same with other times for the daemons.
+/// Like `on_stage`, with the given timing profile.
 pub(crate) fn on_stage_in(profile: &str, play: impl FnOnce(&Stage<'_>)) {
     let lab = Lab::build(Plan {
         hosts: 3,
@@ -50,7 +50,7 @@ pub(crate) fn on_stage_in(profile: &str, play: impl FnOnce(&Stage<'_>)) {
         disks: None,
     })
     .unwrap();
-    // We are the switch: without an address of our own we reach no host.
+    // The test runs in the bridge's namespace, and needs its own address to reach the hosts.
     let address = ["address", "add", "10.77.0.254/24", "dev", "lan"];
     let done = std::process::Command::new("ip").args(address).status();
     assert!(done.unwrap().success(), "ip {}", address.join(" "));
@@ -59,7 +59,7 @@ pub(crate) fn on_stage_in(profile: &str, play: impl FnOnce(&Stage<'_>)) {
     cluster.load(CONFIGURATION).unwrap();
     let program = lab.program().display().to_string();
     for host in lab.names() {
-        // Somebody may come from elsewhere.
+        // Allow remote access.
         let settings = lab.disk(&host).join("node.toml");
         let text = std::fs::read_to_string(&settings).unwrap();
         std::fs::write(&settings, text + "\n[web]\nfrom = [\"10.77.0.0/24\"]\n").unwrap();
@@ -76,7 +76,7 @@ pub(crate) fn on_stage_in(profile: &str, play: impl FnOnce(&Stage<'_>)) {
     });
 }
 
-/// Tries until there is something.
+/// Polls until `look` returns a value.
 pub(crate) fn patiently<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let end = Instant::now() + Duration::from_secs(30);
     loop {
@@ -89,17 +89,17 @@ pub(crate) fn patiently<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T
 }
 
 impl Stage<'_> {
-    /// Somebody sits at this host.
+    /// Starts a browser on this host.
     pub(crate) fn browser(&self, host: &str) -> Browser {
         Browser::start(self.lab, host)
     }
 
-    /// Where the address is, by who answers there.
+    /// Returns the host that replies on the virtual IP.
     pub(crate) fn active(&self) -> String {
         self.prober.await_answer(20_000).unwrap()
     }
 
-    /// The crm shell on a host.
+    /// Runs the crm shell on any host.
     pub(crate) fn crm(&self, words: &[&str]) -> String {
         self.cluster.anywhere(words).unwrap()
     }

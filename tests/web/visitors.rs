@@ -1,5 +1,5 @@
-//! Somebody on a machine outside the cluster: let in by a note, by a token that only reads, or with a role that sees a part; and the
-//! machine whose page they look at is lost.
+//! Web clients outside the cluster: login by one-time code, by read-only token and with a
+//! restricted ACL role, and failure of the node that serves their page.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -10,14 +10,14 @@ use systole::demo::lab::CLIENT;
 use crate::browser::Browser;
 use crate::stage::{Stage, on_stage, patiently};
 
-/// A user whom the system knows and who may do nothing.
+/// UID of an existing, unprivileged user.
 const NOBODY: &str = "65534";
-/// Notes the places in the log of all changes that this page is told.
+/// Script that records the log index of each change event that this page receives.
 const LISTENS: &str = "window.heard = []; const events = new EventSource('/api/v1/events');
     events.addEventListener('change', (it) => heard.push(JSON.parse(it.data).index));
     return new Promise((go) => events.addEventListener('open', () => go(true)));";
 
-/// What somebody does, and with which words it is told.
+/// A workflow and its description.
 type Flow = (&'static str, fn(&Stage<'_>, &Browser));
 const FLOWS: &[Flow] = &[
     ("a note lets one in, once", note),
@@ -38,7 +38,8 @@ pub(crate) fn visit() {
 }
 
 impl Stage<'_> {
-    /// What `systole token --web` prints, once the page can be reached from other machines.
+    /// Returns the output of `systole token --web`, once the web UI is reachable from other
+    /// machines.
     fn token(&self, host: &str, words: &[&str]) -> String {
         let all = [&["token", "--web"], words].concat();
         patiently("the page", || {
@@ -53,13 +54,13 @@ impl Stage<'_> {
         told.lines().next().unwrap_or_default().to_owned()
     }
 
-    /// A view on a host, as others reach it.
+    /// Returns the external URL of a view on a host.
     fn at(&self, host: &str, path: &str) -> String {
         format!("https://{}:7630{path}", self.lab.ip(host))
     }
 }
 
-/// W1.
+/// W1: login with a one-time code.
 fn note(stage: &Stage<'_>, anna: &Browser) {
     let link = stage.link("host1");
     anna.go(&link);
@@ -67,7 +68,7 @@ fn note(stage: &Stage<'_>, anna: &Browser) {
     anna.forget();
     anna.go(&link);
     anna.reads("main", &["was used already", "systole token --web"]);
-    // Where somebody wanted to go, they are afterwards, filters included.
+    // After login, the user returns to the requested page, including its filters.
     anna.go(&stage.at("host1", "/timeline?about=vip"));
     let link = stage.link("host1");
     anna.type_in("#code", link.rsplit_once('=').unwrap().1);
@@ -78,7 +79,7 @@ fn note(stage: &Stage<'_>, anna: &Browser) {
     anna.forget();
 }
 
-/// W8, the first half.
+/// W8, first half: a read-only token cannot make changes.
 fn looking(stage: &Stage<'_>, anna: &Browser) {
     let token = stage.token("host1", &["--name", "wall", "--scope", "read"]);
     anna.go(&stage.at("host1", "/"));
@@ -110,7 +111,7 @@ fn looking(stage: &Stage<'_>, anna: &Browser) {
     anna.forget();
 }
 
-/// W8, the second half.
+/// W8, second half: ACLs restrict what is shown.
 fn part(stage: &Stage<'_>, anna: &Browser) {
     let role = [
         "configure",
@@ -179,7 +180,7 @@ fn part(stage: &Stage<'_>, anna: &Browser) {
         assert_eq!(anna.run(buttons, vec![]), 0, "{path}");
         assert!(!anna.text("main").contains("10.77.0.100"), "{path}");
     }
-    // It is told that something changed, and not what.
+    // Events tell this client that something changed, but not what.
     anna.go(&stage.at("host1", "/"));
     let listens = "window.said = []; const events = new EventSource('/api/v1/events');
         events.addEventListener('status', (it) => said.push(it.lastEventId + ' ' + it.data));
@@ -189,7 +190,7 @@ fn part(stage: &Stage<'_>, anna: &Browser) {
     let said = patiently("word of the change", || {
         let said = anna.run("return said.join('\\n')", vec![]);
         let said = said.as_str()?.to_owned();
-        // The first word is about what was there, the next one about the change.
+        // The first event is for the initial state, and the next one for the change.
         let places: BTreeSet<&str> = said.lines().filter_map(|it| it.split(' ').next()).collect();
         (places.len() > 1).then_some(said)
     });
@@ -198,9 +199,9 @@ fn part(stage: &Stage<'_>, anna: &Browser) {
     anna.forget();
 }
 
-/// W3.
+/// W3: the node that serves the page fails.
 fn lost(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
-    // Somebody who was let in on both.
+    // Log in on both nodes.
     anna.go(&stage.link("host2"));
     anna.reads("h1", &["All 2 services run"]);
     anna.go(&stage.link("host1"));
@@ -228,7 +229,7 @@ fn lost(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     let other = stage.lab.ip("host2");
     anna.press(&format!("#old a[href*='{other}']"));
     anna.reads("#needs", &["host1"]);
-    // A program goes on where it was cut off.
+    // An API client resumes the event stream where it was interrupted.
     let resumes = "window.later = []; let text = '';
         const answer = await fetch('/api/v1/events', { headers: { 'Last-Event-ID': String(arguments[0]) } });
         const parts = answer.body.pipeThrough(new TextDecoderStream()).getReader();

@@ -1,4 +1,5 @@
-//! The configuration: every kind of object made, shown, changed, renamed, saved, loaded and deleted.
+//! `crm configure`: creates, shows, changes, renames, saves, loads and deletes every kind of
+//! object.
 
 use super::*;
 
@@ -69,7 +70,7 @@ fn resources(s: &mut Session<'_>) {
          op monitor interval=11s role=Slave",
         has_times("//primitive[@id='s1']/operations/op", 2),
     );
-    // An old word: the cluster keeps it as what it has meant since.
+    // Legacy `ms` syntax: the cluster stores it as a promotable clone.
     s.step("configure ms ms1 s1 meta notify=true", |stage, ran| {
         has("//clone[@id='ms1']/meta_attributes/nvpair[@name='promotable' and @value='true']")(
             stage, ran,
@@ -276,7 +277,7 @@ fn changes(s: &mut Session<'_>) {
         has_times("//primitive[@id='tp']", 0)(stage, ran)?;
         has("//rsc_order[@id='o3']//resource_ref[@id='tp2']")(stage, ran)?;
         stage.settle();
-        // Nobody is asked again and again to forget the old one.
+        // The history of the old name is cleared, so its deletion is not rescheduled forever.
         has_times("//lrm_resource[@id='tp']", 0)(stage, ran)
     });
     s.step("configure primitive d9 ocf:systole:Dummy", runs("d9", 1));
@@ -406,7 +407,7 @@ fn removal(s: &mut Session<'_>) {
     s.step("configure delete --force d2", |stage, ran| {
         has_times("//primitive[@id='d2']", 0)(stage, ran)?;
         stage.settle();
-        // What is no longer configured is stopped, too.
+        // A resource removed from the configuration is also stopped.
         has_times("//lrm_resource[@id='d2']", 0)(stage, ran)
     });
     s.refused("configure erase", has("//primitive[@id='d1']"));

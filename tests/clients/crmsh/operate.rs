@@ -1,4 +1,5 @@
-//! A running cluster: resources started, moved and banned, nodes on standby, attributes, failures, and what is shown.
+//! Operating a cluster: starting, moving and banning resources, standby, attributes, failures and
+//! status output.
 
 use super::*;
 
@@ -337,7 +338,7 @@ fn nodes(s: &mut Session<'_>) {
     );
 }
 
-/// Takes away what a dummy remembers itself by, and waits until its monitor has seen it.
+/// Deletes a Dummy resource's state file and waits until its monitor reports the failure.
 fn fail(stage: &Stage<'_>, rsc: &str, host: &str) {
     let state = format!("run/rsctmp/systole-Dummy-{rsc}.state");
     std::fs::remove_file(stage.lab.disk(host).join(state)).unwrap();
@@ -392,7 +393,7 @@ fn agents(s: &mut Session<'_>) {
     );
     s.step(
         "ra list ocf systole",
-        // Those of names that resource-agents has, too, are there by their full names alone.
+        // Agents whose names also exist in resource-agents are available only by their full names.
         prints(&["check", "counter", "portcheck"]),
     );
     s.step("ra list stonith", prints(&["fence_hook"]));
@@ -408,7 +409,8 @@ fn agents(s: &mut Session<'_>) {
 
 fn tickets(s: &mut Session<'_>) {
     s.step("cluster wait_for_startup 10", succeeds);
-    // crmsh mistypes a redirection there and loses the exit status of this command.
+    // crmsh has a typo in a redirection there and loses this command's exit status, so run it
+    // directly.
     s.shell("crm_mon -bD1", succeeds);
     s.step(
         "-F site ticket grant ticketA",

@@ -1,4 +1,4 @@
-//! Changes tried on a copy first, and a question asked of the policy about a cluster that is not.
+//! Shadow CIBs, and what-if simulations with `cibstatus`.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The cluster as a whole: bundles and fence devices, its CIB in a file, its status.
+//! Cluster-wide pcs commands: bundles, fence devices, CIB files and status.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ pub(super) fn stonith(s: &mut Session<'_>) {
         "stonith create f1 fence_hook hook=/bin/true pcmk_host_list=host1,host2,host3 --wait=30",
         |stage, ran| {
             has("//primitive[@id='f1' and @class='stonith' and @type='fence_hook']")(stage, ran)?;
-            // With fencing off nothing starts it, but it is known.
+            // With fencing disabled the device is not started, but it is configured.
             has("//primitive[@id='f1']//nvpair[@name='pcmk_host_list']")(stage, ran)
         },
     );
@@ -239,7 +239,7 @@ pub(super) fn status(s: &mut Session<'_>) {
     });
 }
 
-/// A host that loses its power by order comes back.
+/// A host is fenced on request and rejoins.
 pub(super) fn fencing(s: &mut Session<'_>) {
     s.step("stonith delete f1", gone("//primitive[@id='f1']"));
     s.step(

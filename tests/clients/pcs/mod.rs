@@ -1,5 +1,5 @@
-//! A session of Debian's pcs, as shipped. It starts tools by their full paths and mostly without an environment, so the
-//! host on which it runs has the daemon's directory and socket in the usual places.
+//! A session with Debian's unmodified pcs. pcs runs tools by absolute path and mostly with an empty
+//! environment, so its host must have the daemon's directory and socket at the default paths.
 
 mod cluster;
 mod policies;
@@ -12,11 +12,11 @@ use crate::session::*;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[("pcs::session", NEEDS, session)];
 
-/// pcs itself, and the packages in place of whose programs ours are put.
+/// Required paths: pcs itself, and the packages whose programs are replaced by ours.
 const NEEDS: &str =
     "/usr/sbin/pcs /usr/sbin/corosync-quorumtool /usr/lib/pacemaker/pacemaker-based";
 
-/// What a person's shell has who installed us; nothing of it says where the daemon is.
+/// Runs pcs with a typical user environment, in which no variable points to the daemon.
 const PCS: &[&str] = &[
     "/usr/bin/env",
     "-i",
@@ -26,7 +26,8 @@ const PCS: &[&str] = &[
     "/usr/sbin/pcs",
 ];
 
-/// The README's link, and the usual places. Copies, so that nothing reaches the machine that we run on.
+/// Sets up the default paths and the symlink from the README. Works on copies, so the real machine
+/// is not modified.
 const INSTALLED: &str = "set -e
 mkdir -p /run/systole /run/var/pacemaker/cib /run/var/pcsd /run/var/systole
 ln -s $SYSTOLE_DIR/systole.sock /run/systole/systole.sock
@@ -38,7 +39,7 @@ mkdir -p /run/etc/corosync/uidgid.d
 ln -s /var/lib/systole/corosync.conf /run/etc/corosync/corosync.conf
 mount --bind /run/etc /etc";
 
-/// Where files of the session are: on the host's disk.
+/// Directory for the session's files, on the host's disk.
 const FILES: &str = "/var/lib/systole";
 
 fn session() {
@@ -68,12 +69,12 @@ fn session() {
     });
 }
 
-/// The CIB has nothing that an XPath finds.
+/// Checks that an XPath has no match in the CIB.
 fn gone(path: &'static str) -> impl FnOnce(&Stage<'_>, &Ran) -> Verdict {
     has_times(path, 0)
 }
 
-/// After the cluster has settled, a resource runs on these hosts and no others.
+/// Checks that, once the cluster has settled, a resource runs on exactly these hosts.
 fn on(
     rsc: &'static str,
     hosts: &'static [&'static str],
@@ -88,7 +89,7 @@ fn on(
     }
 }
 
-/// The CIB has what each of these finds, once.
+/// Checks that each XPath has exactly one match in the CIB.
 fn has_all(paths: &'static [&'static str]) -> impl FnOnce(&Stage<'_>, &Ran) -> Verdict {
     move |stage, _| {
         for path in paths {
@@ -102,7 +103,7 @@ fn has_all(paths: &'static [&'static str]) -> impl FnOnce(&Stage<'_>, &Ran) -> V
     }
 }
 
-/// A resource is promoted on one host, and runs unpromoted on the two others.
+/// Checks that a resource is promoted on one host and unpromoted on the other two.
 fn one_promoted(stage: &Stage<'_>, rsc: &str) -> Verdict {
     stage.settle();
     let found = stage.instances(rsc);

@@ -1,4 +1,5 @@
-//! Where resources may run and who may change what: constraints, properties, nodes, ACLs, alerts, tags.
+//! pcs commands for placement and permissions: constraints, properties, nodes, ACLs, alerts and
+//! tags.
 
 use super::{gone, has_all, on};
 use crate::session::*;
@@ -178,7 +179,7 @@ pub(super) fn nodes(s: &mut Session<'_>) {
     s.step("node standby host2 --wait=30", |stage, ran| {
         has("//node[@uname='host2']//nvpair[@name='standby' and @value='on']")(stage, ran)?;
         runs("p1", 2)(stage, ran)?;
-        // Nothing else may run b.
+        // No other node is allowed to run b.
         runs("b", 0)(stage, ran)
     });
     s.step("status nodes", prints(&["Standby: host2"]));

@@ -1,4 +1,4 @@
-//! Resources: made, changed, moved, failed, grouped, cloned, and their defaults.
+//! pcs resource commands: create, update, move, failures, groups, clones and defaults.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ pub(super) fn agents(s: &mut Session<'_>) {
     s.step("resource providers", prints(&["systole"]));
     s.step(
         "resource agents ocf:systole",
-        // Those of names that resource-agents has, too, are there by their full names alone.
+        // Agents whose names also exist in resource-agents are available only by their full names.
         prints(&["check", "counter", "portcheck"]),
     );
     s.step(
@@ -111,7 +111,7 @@ pub(super) fn where_they_run(s: &mut Session<'_>) {
     s.step("resource enable d1 --wait=30", runs("d1", 1));
     s.step("resource move d1 host3 --wait=30", |stage, ran| {
         on("d1", &["host3"])(stage, ran)?;
-        // It is only there to move it, and gone at once.
+        // The constraint exists only for the move and is removed immediately.
         gone("//rsc_location[@rsc='d1']")(stage, ran)
     });
     s.step("resource ban d1 host3 --wait=30", |stage, ran| {
@@ -162,13 +162,14 @@ pub(super) fn where_they_run(s: &mut Session<'_>) {
 const FAILED: &str = "//status//nvpair[@name='fail-count-d1#monitor_5000']";
 
 pub(super) fn failures(s: &mut Session<'_>) {
-    // Refused where it is there already; what follows is done on host1.
+    // The move is rejected if d1 is already there. The following steps run on host1.
     s.shell(
         "$C resource move d1 host1 --wait=30 || true",
         on("d1", &["host1"]),
     );
     s.step("resource debug-monitor d1", prints(&["returned 0"]));
-    // The agent is run here behind the cluster's back, which finds the resource stopped.
+    // This runs the agent locally, bypassing the cluster, whose monitor then finds the resource
+    // stopped.
     s.step("resource debug-stop d1", |stage, ran| {
         says(&ran.out, &["returned 0"])?;
         let counted = stage.until(Duration::from_secs(20), || stage.count(FAILED) == 1);
@@ -189,7 +190,7 @@ pub(super) fn failures(s: &mut Session<'_>) {
         prints(&["No failcounts for resource 'd1'"]),
     );
     s.step("resource refresh d1", runs("d1", 1));
-    // What some operators do before they call pcs.
+    // Some operators do this before they call pcs.
     s.shell(
         "crm_resource --fail -r d1 -N host1 && sleep 1 && $C resource failcount show d1",
         |stage, ran| {
@@ -273,7 +274,7 @@ pub(super) fn collectives(s: &mut Session<'_>) {
     );
     s.step("resource delete c1-again", |stage, ran| {
         gone("//primitive[@id='c1']")(stage, ran)?;
-        // What ran is stopped first, and its history is forgotten.
+        // The running resource is stopped first, and then its history is cleared.
         stage.settle();
         gone("//lrm_resource[@id='c1']")(stage, ran)
     });

@@ -1,4 +1,5 @@
-//! What people who come from keepalived need of our agents: numbers in files, routes, pipes, users, and mail without a sendmail.
+//! Agent features needed by users migrating from keepalived: tracked files, routes, FIFOs, script
+//! users, and mail without sendmail.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -6,7 +7,7 @@ use std::net::TcpListener;
 use super::*;
 
 #[tokio::test]
-async fn a_number_becomes_an_attribute() {
+async fn numeric_check_output_becomes_an_attribute() {
     let lab = Lab::new();
     let agent = "ocf:systole:check";
     let log = lab.dir.path().join("log");
@@ -22,7 +23,8 @@ async fn a_number_becomes_an_attribute() {
         ("CRM_meta_interval", "1000"),
     ];
     lab.expect(agent, "start", &params, 0).await;
-    // Zeros in front are no octal number; what is no number counts when there was none twice.
+    // Leading zeros do not mean octal. Non-numeric output takes effect only the second time in a
+    // row.
     for text in ["010\n", " -7\r\nmore", "x", "x", "3"] {
         std::fs::write(&file, text).expect("writable");
         lab.expect(agent, "monitor", &params, 0).await;
@@ -51,7 +53,7 @@ async fn a_number_becomes_an_attribute() {
 }
 
 #[test]
-fn routes_go_where_their_resource_goes() {
+fn routes_follow_their_resource() {
     in_namespaces(async |lab: Lab| {
         for line in [
             "ip link add d0 type veth peer name d1",
@@ -89,7 +91,7 @@ fn routes_go_where_their_resource_goes() {
     });
 }
 
-/// An alert agent with an event in its environment.
+/// Runs an alert agent with an event in its environment.
 async fn alert(lab: &Lab, agent: &str, env: &[(&str, &str)]) -> process::Ended {
     let program = lab.place.own_agents.join("alert").join(agent);
     let path = format!(
@@ -111,7 +113,7 @@ async fn alert(lab: &Lab, agent: &str, env: &[(&str, &str)]) -> process::Ended {
 }
 
 #[tokio::test]
-async fn a_pipe_gets_a_line_for_each_change() {
+async fn fifo_gets_a_line_for_each_state_change() {
     let lab = Lab::new();
     let fifo = lab.path("fifo");
     let log = lab.path("read");
@@ -128,7 +130,7 @@ async fn a_pipe_gets_a_line_for_each_change() {
         ("fifo", fifo.as_str()),
     ];
     let with = |more: &[(&'static str, &'static str)]| [&env[..], more].concat();
-    // Nobody reads it yet, and nobody is waited for.
+    // The FIFO has no reader yet, and the agent must not block.
     let ended = alert(&lab, "alert_notify", &env).await;
     assert_eq!(ended.how, How::Exited(0), "{ended:?}");
     let spec = process::Spec::new(lab.place.own_agents.join("alert/alert_notify"))
@@ -148,7 +150,7 @@ async fn a_pipe_gets_a_line_for_each_change() {
     })
     .await;
     let before = read();
-    // This host leaves the cluster now.
+    // Simulate this node shutting down.
     written_down(
         &lab.place.tools.join("crm_attribute"),
         Path::new(&lab.path("asked")),
@@ -192,7 +194,7 @@ async fn a_pipe_gets_a_line_for_each_change() {
     );
 }
 
-/// A mail server that takes everything, and gives it back.
+/// Starts a mock SMTP server that accepts every mail and passes it to the returned channel.
 fn mail_server(listener: TcpListener) -> std::sync::mpsc::Receiver<String> {
     let (send, mails) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
@@ -228,7 +230,7 @@ fn mail_server(listener: TcpListener) -> std::sync::mpsc::Receiver<String> {
 }
 
 #[tokio::test]
-async fn mail_goes_to_a_server_as_keepalived_would_write_it() {
+async fn mail_is_sent_over_smtp_in_keepalived_format() {
     if !installed("/usr/bin/curl") {
         return;
     }
@@ -276,7 +278,7 @@ async fn mail_goes_to_a_server_as_keepalived_would_write_it() {
             );
         }
     }
-    // What is well and has no name there is not mailed.
+    // Successful events of resources that are not in `email_about` are not mailed.
     let other = [&env[..], &[("CRM_alert_rsc", "other")]].concat();
     assert_eq!(alert(&lab, "alert_mail", &other).await.how, How::Exited(0));
     assert!(mails.try_recv().is_err());

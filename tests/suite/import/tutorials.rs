@@ -1,9 +1,9 @@
-//! The configurations that tutorials about keepalived show most, as a pair of files each, and what they must become. With
-//! `BLESS=1` that is written anew, to be read before it is committed.
+//! The most common configurations from keepalived tutorials, each as a pair of files, with the
+//! expected import result. `BLESS=1` rewrites the expected files; review them before committing.
 
 use super::*;
 
-/// The folder of a pair, what it is about, and what starts where while all is well.
+/// The directory of each pair, and the expected placement in a healthy cluster.
 const PAIRS: &[(&str, &[&str])] = &[
     ("nginx", &["VI_1 ( web1 )"]),
     (
@@ -17,7 +17,7 @@ const PAIRS: &[(&str, &[&str])] = &[
 ];
 
 #[test]
-fn pairs_of_tutorials_become_what_they_mean() {
+fn tutorial_pairs_import_to_the_expected_configuration() {
     let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/import/keepalived");
     let mut wrong = Vec::new();
     for (pair, starts) in PAIRS {
@@ -42,7 +42,7 @@ fn pairs_of_tutorials_become_what_they_mean() {
         std::fs::write(folder.join("cib.xml"), cib).expect("writable");
         let text = ok(folder, &format!("crm import -q {one}.conf {two}.conf"));
         let wanted = all.join(pair).join("cluster.crm");
-        // Where the folder of agents is depends on the machine.
+        // The agent directory depends on the machine.
         let agents = folder.join("agents/alert").display().to_string();
         let text = text.replace(&agents, "AGENTS");
         if std::env::var_os("BLESS").is_some() {
@@ -54,7 +54,7 @@ fn pairs_of_tutorials_become_what_they_mean() {
             continue;
         }
         std::fs::write(folder.join("new.crm"), &text).expect("writable");
-        // Programs and agents need not be on the machine that tests.
+        // Force the load, because the scripts and agents may not be installed on the test machine.
         let load = ["crm", "--force", "configure", "load", "update", "new.crm"];
         let loaded = run(folder, &load);
         assert!(loaded.status.success(), "{pair}: {loaded:?}");

@@ -1,8 +1,8 @@
-//! Lines of two exporters, compared.
+//! Compares the metrics output of two exporters.
 
 use std::collections::BTreeMap;
 
-/// Lines by name and sorted labels.
+/// Parses samples into a map keyed by metric name and sorted labels.
 fn values(text: &str) -> BTreeMap<String, f64> {
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let lines = lines.filter(|line| !line.is_empty());
@@ -23,7 +23,7 @@ fn values(text: &str) -> BTreeMap<String, f64> {
     lines.map(parse).collect()
 }
 
-/// What differs on purpose, or is about the exporter itself.
+/// Whether a metric differs on purpose or describes the exporter itself.
 fn is_own(name: &str) -> bool {
     let others = [
         "go_",
@@ -37,7 +37,8 @@ fn is_own(name: &str) -> bool {
     others.iter().any(|other| name.starts_with(other))
 }
 
-/// How many lines of ha_cluster_exporter were looked at, and which of them are not here, or with another value.
+/// Returns the number of ha_cluster_exporter samples compared, and those that are missing or
+/// different in our output.
 pub(crate) fn missing_in(ours: &str, theirs: &str) -> (usize, Vec<String>) {
     let (ours, theirs) = (values(ours), values(theirs));
     let theirs: Vec<_> = theirs.iter().filter(|(name, _)| !is_own(name)).collect();

@@ -1,4 +1,4 @@
-//! A cluster of one real daemon, for tests of what people see.
+//! A single-node cluster with a real daemon, for tests of user-facing behaviour.
 
 #![expect(
     clippy::disallowed_methods,
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 pub(crate) const SYSTOLE: &str = env!("CARGO_BIN_EXE_systole");
 
-/// A cluster of one node; it ends with its test, its guard too.
+/// A single-node cluster. The daemon and its guard are killed on drop.
 pub(crate) struct Node {
     pub(crate) dir: tempfile::TempDir,
     pub(crate) daemon: Child,
@@ -24,12 +24,12 @@ impl Node {
         Self::start_with("")
     }
 
-    /// One with this at the end of its `node.toml`.
+    /// Starts a node with `config` appended to its `node.toml`.
     pub(crate) fn start_with(config: &str) -> Self {
         Self::start_changed(|written| written + config)
     }
 
-    /// One whose `node.toml` was changed so.
+    /// Starts a node after applying `change` to its `node.toml`.
     pub(crate) fn start_changed(change: impl FnOnce(String) -> String) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let address = free_address();
@@ -70,14 +70,14 @@ impl Node {
             .expect("the program starts")
     }
 
-    /// Standard output of a command that must succeed.
+    /// Runs a command that must succeed and returns its standard output.
     pub(crate) fn ok(&self, line: &str) -> String {
         let output = self.run(&line.split(' ').collect::<Vec<_>>());
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8(output.stdout).expect("text")
     }
 
-    /// Exit code and standard error of a command that must fail.
+    /// Runs a command that must fail and returns its exit code and standard error.
     pub(crate) fn refused(&self, line: &str) -> (i32, String) {
         let output = self.run(&line.split(' ').collect::<Vec<_>>());
         let code = output.status.code().expect("it was not killed");
@@ -86,8 +86,8 @@ impl Node {
     }
 }
 
-/// An address that nobody has, and the next port, where leases go. They are none of those that the system hands out by itself: such a
-/// port may be gone again before the daemon takes it.
+/// Returns an unused address whose next port, used for leases, is also free. The ports are outside
+/// the ephemeral range, where the kernel could reassign them before the daemon binds them.
 pub(crate) fn free_address() -> SocketAddr {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let own = u16::try_from(std::process::id() % 100).expect("less than 100") * 100;
@@ -101,7 +101,7 @@ pub(crate) fn free_address() -> SocketAddr {
     }
 }
 
-/// The daemon of this directory.
+/// Starts the daemon for this directory.
 pub(crate) fn spawn(home: &Path) -> Child {
     Command::new(SYSTOLE)
         .args(["daemon", "--profile", "wan", "--dir"])
@@ -117,7 +117,7 @@ pub(crate) fn spawn(home: &Path) -> Child {
 impl Drop for Node {
     fn drop(&mut self) {
         let guards = guards_of(&self.home());
-        // It is the end of the test, whatever state it is in.
+        // Ignore errors: the test is over, whatever state the daemon is in.
         let _ = self.daemon.kill();
         let _ = self.daemon.wait();
         for guard in guards {
@@ -126,7 +126,7 @@ impl Drop for Node {
     }
 }
 
-/// The guard process that watches the daemon of this directory.
+/// Returns the guard processes of the daemon in this directory.
 pub(crate) fn guards_of(home: &Path) -> Vec<rustix::process::Pid> {
     let home = home.display().to_string();
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
