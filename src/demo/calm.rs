@@ -1,8 +1,9 @@
-//! `systole lab calm`: a cluster in the laboratory that nobody breaks, on a machine that is kept busy. Whatever is suspected
-//! there is suspected wrongly: the answer to whether a timing profile suits a machine.
-//! Enters: the options of the command: how long, which profile, how many busy processes.
-//! Leaves: a report of what the daemons suspected, how close they came to it, and what a client missed.
-//! May touch: what the laboratory may: namespaces, links and processes that it made.
+//! `systole lab calm`: soak test of a fault-free test cluster on a loaded machine. Every suspected
+//! failure is a false positive, so the result shows whether a timing profile suits the machine.
+//!
+//! Inputs: the command options: duration, timing profile, number of busy processes.
+//! Outputs: a report of false suspicions, near misses and the outage that a client saw.
+//! Side effects: those of the lab: the namespaces, links and processes that it created.
 
 use std::io::{self, Write};
 use std::net::Ipv4Addr;
@@ -20,12 +21,12 @@ use super::logs::Logs;
 use crate::clock::{self, Mono};
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
-/// What runs meanwhile: as when things are broken.
+/// Resource configuration, shared with the chaos test.
 const RUNS: &str = include_str!("chaos/chaos.crm");
-/// Between two looks at the logs.
+/// Polling interval for the daemon logs.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Leave a cluster of namespaces alone on a machine that is kept busy, and count what it suspects.
+/// Run a fault-free cluster of namespaces under CPU load and count false failure suspicions.
 #[derive(Debug, Parser)]
 #[command(
     name = "calm",
@@ -34,16 +35,16 @@ nothing was suspected. 1: something was, though nobody broke anything; a slower 
 needs root or user namespaces, and iproute2."
 )]
 struct Args {
-    /// How long
+    /// Test duration in minutes
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     minutes: u64,
-    /// Processes that only compute; four for each processor if nothing is said
+    /// Number of CPU-bound background processes (default: four per CPU)
     #[arg(long, value_name = "N")]
     busy: Option<usize>,
-    /// Timing of the daemons: fast, normal or wan
+    /// Timing profile of the daemons: fast, normal or wan
     #[arg(long, default_value = "fast")]
     profile: String,
-    /// Cluster hosts
+    /// Number of cluster hosts
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=15))]
     hosts: u8,
     /// Print the result as JSON
@@ -51,21 +52,21 @@ struct Args {
     json: bool,
 }
 
-/// What came of it.
+/// Result of a soak test.
 #[derive(Debug, Default, Serialize)]
 struct Report {
     seconds: u64,
     hosts: u8,
     profile: String,
     busy: usize,
-    /// Wrong suspicions, one line each.
+    /// False suspicions, one line each.
     suspicions: Vec<String>,
     fencings: usize,
-    /// Renewals of a lease that came late and still in time, over all daemons.
+    /// Number of lease renewals that were late but within the deadline, summed over all daemons.
     near_misses: u64,
-    /// The longest time for which a daemon did not run, in milliseconds.
+    /// Longest scheduling pause of any daemon, in milliseconds.
     longest_pause_ms: u64,
-    /// The longest time between two answers of the address, asked for every 5 ms.
+    /// Longest gap between two replies from the virtual IP, which is probed every 5 ms.
     longest_silence_ms: f64,
 }
 
@@ -97,7 +98,7 @@ impl Report {
     }
 }
 
-/// The part of the laboratory that leaves things alone. Returns the exit status.
+/// Entry point of `systole lab calm`. Returns the exit status.
 pub(super) fn main(words: &[&str]) -> u8 {
     let args = match Args::try_parse_from(std::iter::once(&"systole lab calm").chain(words)) {
         Ok(args) => args,
@@ -182,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fencing_is_never_calm() {
+    fn fencing_fails_the_soak_test() {
         let mut report = Report::default();
         assert!(report.is_calm());
         report.fencings = 1;

@@ -1,5 +1,5 @@
-//! A cluster in the laboratory, built as a person would build it: `init`, `token`, `join`, a daemon on each host, and
-//! the crm shell. Nothing here knows more about the daemons than their command line.
+//! A test cluster in the lab, set up as an operator would: `init`, `token`, `join`, a daemon on
+//! each host, and the crm shell. It uses only the command-line interface.
 
 use std::fs;
 use std::io;
@@ -18,69 +18,70 @@ use crate::clock::{self, LAB_CLOCK, Mono};
 const PORT: u16 = 5405;
 const COMMAND_LIMIT: Duration = Duration::from_secs(30);
 
-/// Something about the cluster went wrong.
+/// Error from a test cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// The laboratory broke.
+    /// The lab itself failed.
     #[error(transparent)]
     Lab(#[from] LabError),
     /// A command failed.
     #[error("failed to run `{command}` on {host} (exit status {code}): {text}")]
     Command {
-        /// Where.
+        /// Host on which the command ran.
         host: String,
-        /// What.
+        /// Command line.
         command: String,
-        /// Its exit status.
+        /// Exit status.
         code: i32,
-        /// What it said.
+        /// Standard error and standard output.
         text: String,
     },
-    /// A daemon died.
+    /// A daemon exited unexpectedly.
     #[error("failed to keep the daemon of {host} running (exit status {code}): {log}")]
     Daemon {
-        /// Where.
+        /// Host of the daemon.
         host: String,
-        /// Its exit status.
+        /// Exit status.
         code: i32,
-        /// The end of its log.
+        /// Last lines of the daemon's log.
         log: String,
     },
-    /// Waited in vain.
+    /// A wait timed out.
     #[error("failed to see {what} within {limit_ms} ms{hint}")]
     TooSlow {
-        /// What was waited for.
+        /// The awaited condition.
         what: String,
-        /// How long.
+        /// Timeout in milliseconds.
         limit_ms: u64,
-        /// What may help to find out why.
+        /// Diagnostic information.
         hint: String,
     },
     /// A file could not be read or written.
     #[error("failed to use {path}: {cause}")]
     File {
-        /// Which.
+        /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// Underlying error.
         cause: io::Error,
     },
 }
 
-/// The daemons and how to talk to them.
+/// Handle for the daemons of a test cluster.
 pub struct Cluster<'a> {
-    /// Where they live.
+    /// The lab in which the daemons run.
     pub lab: &'a Lab,
     profile: Option<String>,
     daemons: Mutex<Vec<Job>>,
 }
 
 impl<'a> Cluster<'a> {
-    /// Founds the cluster on the first host, lets the others join, and starts all daemons.
+    /// Bootstraps the cluster on the first host, joins the other hosts, and starts all daemons.
     pub fn found(lab: &'a Lab, profile: Option<&str>) -> Result<Self, ClusterError> {
         Self::found_at(lab, profile, |name| vec![lab.ip(name)])
     }
 
-    /// The same with hosts that have several addresses each, the preferred one first. One without any is no member.
+    /// Like `found`, with several addresses per host, the preferred one first. Hosts without an
+    /// address do not join.
     pub fn found_at(
         lab: &'a Lab,
         profile: Option<&str>,
@@ -124,7 +125,7 @@ impl<'a> Cluster<'a> {
         Ok(cluster)
     }
 
-    /// Runs `systole WORDS --dir DIR` on a host; its standard output.
+    /// Runs `systole WORDS --dir DIR` on a host and returns its standard output.
     pub fn systole(&self, host: &str, words: &[&str]) -> Result<String, ClusterError> {
         let program = self.program("systole");
         let dir = self.lab.disk(host);
@@ -135,7 +136,7 @@ impl<'a> Cluster<'a> {
         self.done(host, &argv)
     }
 
-    /// Runs the crm shell on a host; its standard output.
+    /// Runs the crm shell on a host and returns its standard output.
     pub fn crm(&self, host: &str, words: &[&str]) -> Result<String, ClusterError> {
         let program = self.program("crm");
         let argv: Vec<&str> = std::iter::once(program.as_str())
@@ -144,7 +145,8 @@ impl<'a> Cluster<'a> {
         self.done(host, &argv)
     }
 
-    /// Runs a program on a host, with the environment of its tools, whatever the end.
+    /// Runs a program on a host with the CLI tools' environment. A non-zero exit status is not an
+    /// error.
     pub fn run(&self, host: &str, argv: &[&str]) -> Result<Output, ClusterError> {
         Ok(self.lab.run(host, argv, &self.env(host), COMMAND_LIMIT)?)
     }
@@ -190,7 +192,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Starts the daemon of a host that is on.
+    /// Starts the daemon on a powered-on host.
     pub fn start_daemon(&self, host: &str) -> Result<(), ClusterError> {
         let program = self.program("systole");
         let dir = self.lab.disk(host).display().to_string();
@@ -209,18 +211,20 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// The file that says by how many seconds the wall clock of a host's daemon is ahead.
+    /// Returns the path of the file that holds the wall clock offset of a host's daemon, in
+    /// seconds.
     pub fn clock(&self, host: &str) -> std::path::PathBuf {
         self.lab.dir().join(format!("{host}.clock"))
     }
 
-    /// The daemon of a host, if one was started.
+    /// Returns a host's daemon, if one was started.
     pub fn daemon(&self, host: &str) -> Option<Job> {
         let daemons = self.daemons.lock().unwrap_or_else(PoisonError::into_inner);
         daemons.iter().find(|job| job.host == host).cloned()
     }
 
-    /// Sends a signal to a host's daemon only. One that is killed has ended when this returns: its files are free for the next.
+    /// Sends a signal to a host's daemon only. After SIGKILL, waits for the exit so that a new
+    /// daemon can open its files.
     pub fn signal_daemon(&self, host: &str, signal: Signal) -> Result<(), ClusterError> {
         let Some(job) = self.daemon(host) else {
             return Ok(());
@@ -232,7 +236,7 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// Loads a configuration in the crm shell's language on top of what is there.
+    /// Merges a configuration in crm shell syntax into the current one.
     pub fn load(&self, text: &str) -> Result<(), ClusterError> {
         let path = self.lab.dir().join("example.crm");
         fs::write(&path, text).map_err(|cause| ClusterError::File {
@@ -244,7 +248,7 @@ impl<'a> Cluster<'a> {
             .map(drop)
     }
 
-    /// Runs the crm shell on any host that answers; tries for a while.
+    /// Runs the crm shell on the first host that succeeds, retrying for up to 20 s.
     pub fn anywhere(&self, words: &[&str]) -> Result<String, ClusterError> {
         let until = Mono::now().plus(20_000);
         loop {
@@ -263,7 +267,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Fails if a daemon that should run does not.
+    /// Fails if a daemon has exited on a powered-on host.
     pub fn check_daemons(&self) -> Result<(), ClusterError> {
         let daemons = self
             .daemons
@@ -286,7 +290,7 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// The hosts that are online, as `crm status` tells it on a host.
+    /// Returns the online hosts according to `crm status` on `host`.
     pub fn online(&self, host: &str) -> Vec<String> {
         let text = self.crm(host, &["status"]).unwrap_or_default();
         let names = text.lines().find_map(|line| {
@@ -300,7 +304,7 @@ impl<'a> Cluster<'a> {
             .collect()
     }
 
-    /// Who coordinates, as `crm status` tells it on a host.
+    /// Returns the DC according to `crm status` on `host`.
     pub fn leader(&self, host: &str) -> Option<String> {
         let text = self.crm(host, &["status"]).ok()?;
         let (_, rest) = text.split_once("Current DC:")?;
@@ -317,7 +321,8 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// Waits until the cluster speaks all that its program knows, as it does soon after it was founded.
+    /// Waits until the cluster level reaches the highest that this binary supports, which happens
+    /// soon after bootstrap.
     pub fn await_level(&self, limit_ms: u64) -> Result<(), ClusterError> {
         let names = self.lab.names();
         self.wait("the cluster's level", limit_ms, || {
@@ -331,7 +336,7 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// Waits for a condition, and looks after the daemons meanwhile.
+    /// Waits for a condition. On timeout, reports an exited daemon if there is one.
     pub fn wait(
         &self,
         what: &str,
@@ -364,7 +369,7 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// The client that asks an address all the time.
+/// Client that continuously probes an IP address.
 pub struct Prober<'a> {
     lab: &'a Lab,
     file: PathBuf,
@@ -372,7 +377,7 @@ pub struct Prober<'a> {
 }
 
 impl<'a> Prober<'a> {
-    /// Starts asking every 5 ms.
+    /// Starts probing every 5 ms.
     pub fn start(lab: &'a Lab, ip: Ipv4Addr) -> Result<Self, ClusterError> {
         let file = lab
             .dir()
@@ -386,25 +391,25 @@ impl<'a> Prober<'a> {
         Ok(Self { lab, file, job })
     }
 
-    /// It asks no more; what was heard.
+    /// Stops probing and returns the recorded replies.
     pub fn stop(self) -> Result<Record, ClusterError> {
         self.lab.signal(&self.job, Signal::KILL)?;
         Ok(self.record())
     }
 
-    /// What was heard so far.
+    /// Returns the replies recorded so far.
     pub fn record(&self) -> Record {
         Record::read(&self.file).unwrap_or_default()
     }
 
-    /// Who answers now, if anybody did in the last 200 ms.
+    /// Returns the host that replied last, if it did so within the last 200 ms.
     pub fn active(&self) -> Option<String> {
         let record = self.record();
         let last = record.answers.last()?;
         (clock::boot_us().saturating_sub(last.at_us) < 200_000).then(|| last.who.clone())
     }
 
-    /// Waits until somebody answers.
+    /// Waits until a host replies.
     pub fn await_answer(&self, limit_ms: u64) -> Result<String, ClusterError> {
         let until = Mono::now().plus(limit_ms);
         loop {

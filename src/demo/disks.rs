@@ -1,5 +1,5 @@
-//! A disk of a host that is a real one: a file system of its own, on a loop device over a file that has no name any more.
-//! Whatever ends the laboratory, nothing of it is left. A power cut takes what was not written out, as it does at home.
+//! Real disks for lab hosts: one file system per host, on a loop device backed by an unlinked file,
+//! so nothing remains however the lab exits. As on real hardware, a power cut loses unsynced data.
 //!
 //! ```text
 //! /run/systole-lab/host1/disk  <-  ext4  <-  /dev/loopN  <-  DIR/(deleted)
@@ -23,15 +23,17 @@ use super::lab::{Job, Lab, LabError, Plan, broken};
 use crate::clock::Mono;
 use crate::process::{How, Spec, run};
 
-/// Small enough to be filled, large enough for a log and its journal. The file behind it takes what is written only.
+/// Disk size: small enough to fill, large enough for a log and the journal. The backing file is
+/// sparse.
 const SIZE: u64 = 192 << 20;
-/// A file system is gone a moment after the last process that used it.
+/// Time limit for the kernel to release a file system, which happens shortly after its last user
+/// exits.
 const GONE_MS: u64 = 10_000;
 
-/// Those of all hosts, if this machine can make them.
+/// The disks of all hosts, if this machine can create them.
 pub(super) struct Disks {
     all: BTreeMap<String, Arc<Disk>>,
-    /// Why there are none.
+    /// Reason why no disks were created.
     refused: String,
 }
 
@@ -55,7 +57,7 @@ impl Disks {
         let none: Option<&str> = None;
         match real.collect::<io::Result<_>>() {
             Ok(all) => {
-                // What is mounted there later is seen by hosts that are on, and what is unmounted is gone there, too.
+                // Propagate later mounts and unmounts to running hosts.
                 mount(none, "/run", none, MsFlags::MS_SHARED, none)?;
                 let refused = String::new();
                 Ok(Self { all, refused })
@@ -80,7 +82,7 @@ impl Disks {
 }
 
 impl Lab {
-    /// Whether each host has a file system of its own, and else why not.
+    /// Checks that each host has its own file system. The error gives the reason if not.
     pub fn file_systems(&self) -> Result<(), LabError> {
         let refused = match self.disks.refused.as_str() {
             "" => Ok(()),
@@ -89,7 +91,8 @@ impl Lab {
         broken("give each host a file system of its own", refused)
     }
 
-    /// Lets the disks of these hosts stand still or stutter, all at once; returns when all do.
+    /// Stalls the disks of these hosts simultaneously, once or intermittently. Returns when all are
+    /// frozen.
     pub fn stop_disks(&self, hosts: &[String], how: Stutter) -> Result<(), LabError> {
         self.file_systems()?;
         let disks: Vec<Arc<Disk>> = hosts
@@ -101,26 +104,27 @@ impl Lab {
         broken("stop disks", stopped)
     }
 
-    /// Whether a disk stands still or stutters.
+    /// Whether a stall is in progress on the host's disk.
     pub fn disk_is_stopped(&self, host: &str) -> bool {
         self.disks.of(host).is_some_and(|disk| disk.stands_still())
     }
 
-    /// The end of [`Lab::stop_disks`] before its time.
+    /// Ends a stall from [`Lab::stop_disks`] early.
     pub fn disk_goes_on(&self, host: &str) {
         if let Some(disk) = self.disks.of(host) {
             disk.go_on();
         }
     }
 
-    /// A disk takes nothing any more until its host has been switched off and on.
+    /// Makes all writes to a disk fail until its host is power-cycled.
     pub fn break_disk(&self, host: &str) -> Result<(), LabError> {
         self.file_systems()?;
         let done = self.disks.of(host).map_or(Ok(()), |disk| disk.fail());
         broken(&format!("break the disk of {host}"), done)
     }
 
-    /// Another program that uses the disk of a host: it writes, and waits for the disk each time.
+    /// Starts a background process that continuously writes to a host's disk, syncing after each
+    /// write.
     pub fn keep_disk_busy(&self, host: &str) -> Result<Job, LabError> {
         let program = self.bin().join("systole");
         let file = self.disk(host).join("busy");
@@ -133,17 +137,17 @@ impl Lab {
     }
 }
 
-/// One of them.
+/// The disk of one host.
 pub(super) struct Disk {
     device: PathBuf,
-    /// The device goes away when nobody has it open or mounted.
+    /// Keeps the loop device alive; it is removed once it is neither open nor mounted.
     _open: File,
     at: PathBuf,
     stall: Mutex<Option<Stall>>,
 }
 
 impl Disk {
-    /// Makes an empty disk whose bytes lie in `dir`, to be mounted at `at`.
+    /// Creates an empty disk with its backing file in `dir`, to be mounted at `at`.
     pub(super) fn make(runtime: &Runtime, dir: &Path, at: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         let image = dir.join(format!("systole-lab-{}.img", crate::clock::boot_us()));
@@ -159,7 +163,7 @@ impl Disk {
         tool(runtime, "mkfs.ext4", &format)?;
         let device = tool(runtime, "losetup", &["--find", "--show", &name])?;
         let held = File::open(device.trim());
-        // It is open, so this means: when it no longer is.
+        // The device is open, so the detach is deferred until it is closed.
         tool(runtime, "losetup", &["--detach", device.trim()])?;
         Ok(Self {
             device: PathBuf::from(device.trim()),
@@ -169,7 +173,7 @@ impl Disk {
         })
     }
 
-    /// The host is switched on: what reached the disk is there again.
+    /// Mounts the disk at power-on, with the data that had reached it.
     pub(super) fn mount(&self) -> io::Result<()> {
         self.await_release()?;
         let how = Some("errors=remount-ro");
@@ -183,7 +187,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Mounted twice it would be the file system of before.
+    /// Waits until the device is unused. Mounting it earlier would reuse the previous file system
+    /// instance.
     fn await_release(&self) -> io::Result<()> {
         let until = Mono::now().plus(GONE_MS);
         loop {
@@ -196,7 +201,7 @@ impl Disk {
         }
     }
 
-    /// From now on nothing reaches the disk any more, and whoever waits for it gets an error.
+    /// Makes all further writes fail, including those that are blocked on the disk.
     pub(super) fn fail(&self) -> io::Result<()> {
         self.go_on();
         let name = self.device.file_name().unwrap_or_default();
@@ -209,12 +214,12 @@ impl Disk {
             .write_all(b"power")
     }
 
-    /// The host has no power, and no process any more.
+    /// Unmounts the disk after the host has lost power and all its processes are gone.
     pub(super) fn unmount(&self) -> io::Result<()> {
         Ok(umount2(&self.at, MntFlags::MNT_DETACH)?)
     }
 
-    /// The disk is to stand still; [`Disk::await_stop`] says when it does.
+    /// Requests a stall. [`Disk::await_stop`] waits until it takes effect.
     pub(super) fn stop(&self, how: Stutter) -> io::Result<()> {
         self.go_on();
         let root = File::open(&self.at)?;
@@ -230,7 +235,7 @@ impl Disk {
         self.stall().as_ref().is_some_and(|stall| !stall.is_over())
     }
 
-    /// The end of that, at once.
+    /// Ends the stall immediately.
     pub(super) fn go_on(&self) {
         drop(self.stall().take());
     }
@@ -241,7 +246,7 @@ impl Disk {
 }
 
 fn tool(runtime: &Runtime, program: &str, args: &[&str]) -> io::Result<String> {
-    // Only administrators look for programs there.
+    // The sbin directories are usually only in root's `PATH`.
     let spec = Spec::new(program).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
     let spec = args.iter().fold(spec, |spec, arg| spec.arg(*arg));
     let ended = runtime.block_on(run(spec, std::future::pending()));
@@ -254,8 +259,8 @@ fn tool(runtime: &Runtime, program: &str, args: &[&str]) -> io::Result<String> {
     }
 }
 
-/// The other program on a host's disk, `lab-writer FILE`: it writes a page, waits until that is on the disk, and goes on
-/// with the next one, for ever.
+/// Entry point of `lab-writer FILE`, which generates disk load by writing and syncing one page
+/// after another, forever.
 pub(super) fn writer_main(args: &[&str]) -> u8 {
     let Some(path) = args.first() else { return 64 };
     let Err(e) = write_on(Path::new(path));
@@ -265,7 +270,7 @@ pub(super) fn writer_main(args: &[&str]) -> u8 {
 
 fn write_on(path: &Path) -> io::Result<std::convert::Infallible> {
     use std::os::unix::fs::FileExt;
-    /// Round and round in a file of this size.
+    /// File size in pages; writes wrap around.
     const PAGES: u64 = 2048;
     let file = File::create(path)?;
     let page = [0x5a; 16 << 10];

@@ -1,9 +1,10 @@
-//! Into private namespaces: whatever is built there is seen by nobody else and ends with us.
+//! Enters private namespaces, so that everything the lab creates is isolated and disappears when it
+//! exits.
 //!
 //! ```text
-//! outside:  systole demo          unshares (a user namespace first, unless root), starts itself again, waits
-//! inside:   systole demo          pid 1 of a pid namespace: when it dies, however it dies, all else dies too
-//! beside:   systole demo          for root: the keeper of disks that stand still
+//! outside:  systole demo          unshares (a user namespace first, unless root), re-executes, waits
+//! inside:   systole demo          PID 1 of a PID namespace: when it exits, all other processes are killed
+//! beside:   systole demo          root only: the keeper, which freezes and thaws disks
 //! ```
 
 use std::os::unix::process::ExitStatusExt;
@@ -18,35 +19,35 @@ use rustix::process::Signal;
 
 use super::keeper::{self, KEEPER, Keeper};
 
-/// Says to a process which part it plays.
+/// Environment variable that tells a re-executed process its role.
 pub(super) const INSIDE: &str = "SYSTOLE_LAB_INSIDE";
 
-/// On which side of the wall we are.
+/// Whether this process is outside or inside the namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
-    /// The work was done inside, by our child; this is its exit status.
+    /// The child process did the work inside the namespaces and exited with this status.
     Outside(u8),
-    /// Namespaces are private now: do the work.
+    /// This process is inside the private namespaces and should do the work.
     Inside,
 }
 
-/// Failed to get private namespaces.
+/// Error entering private namespaces.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
-    /// The kernel or its administrator says no.
+    /// The kernel or the system configuration denied the request.
     #[error(
         "failed to make private namespaces: {0}; run as root, or allow user namespaces \
          (sysctl kernel.unprivileged_userns_clone=1, kernel.apparmor_restrict_unprivileged_userns=0, \
          user.max_user_namespaces > 0)"
     )]
     Namespaces(nix::Error),
-    /// Namespaces are there, furnishing them failed.
+    /// The namespaces were created, but setting them up failed.
     #[error("failed to furnish private namespaces: {0}")]
     Furnish(#[from] io::Error),
 }
 
-/// Makes private namespaces and starts this program again inside them, or, inside, furnishes them. Call it first in
-/// `main`: a user namespace needs a process with one thread.
+/// Creates private namespaces and re-executes this program inside them; in the child, sets them up.
+/// Call this first in `main`, because creating a user namespace requires a single-threaded process.
 pub fn enclose() -> Result<Side, Refused> {
     let part = env::var_os(INSIDE);
     if part.as_ref().is_some_and(|part| part == KEEPER) {
@@ -54,7 +55,8 @@ pub fn enclose() -> Result<Side, Refused> {
         return Ok(Side::Outside(0));
     }
     if part.is_some() {
-        // If the outer process is killed, so are we, and with us (pid 1) everybody here.
+        // If the outer process is killed, this process (PID 1) is killed too, and with it the whole
+        // namespace.
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
             .map_err(io::Error::from)?;
         furnish()?;
@@ -91,22 +93,22 @@ pub fn enclose() -> Result<Side, Refused> {
     Ok(Side::Outside(u8::try_from(code).unwrap_or(1)))
 }
 
-/// The number of this process as those outside know it.
+/// PID of this process in the outer PID namespace.
 static OUTSIDE: OnceLock<PathBuf> = OnceLock::new();
 
-/// By what name programs outside reach a file that is here.
+/// Returns the path by which processes outside the namespaces can reach a file inside.
 pub(super) fn from_outside(file: &Path) -> PathBuf {
     let own = OUTSIDE.get().map(|own| Path::new("/proc").join(own));
     let file_below = file.strip_prefix("/").unwrap_or(file);
     own.map_or_else(|| file.to_owned(), |own| own.join("root").join(file_below))
 }
 
-/// A private `/run` and a `/proc` that shows our processes.
+/// Mounts a private `/run`, and a `/proc` for our PID namespace.
 fn furnish() -> io::Result<()> {
     make_private()?;
-    // Until the next mount it is that of outside.
+    // Until the mount below, `/proc` still belongs to the outer namespace.
     OUTSIDE.get_or_init(|| fs::read_link("/proc/self").unwrap_or_default());
-    // Refused where /proc is masked, as in some containers; then we do with the outer one.
+    // This fails where /proc is masked, as in some containers. The outer one is used then.
     let _ = mount(
         Some("proc"),
         "/proc",
@@ -124,7 +126,7 @@ fn furnish() -> io::Result<()> {
     Ok(())
 }
 
-/// Mounts made here stay here.
+/// Disables mount propagation to the outer namespace.
 fn make_private() -> io::Result<()> {
     let flags = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
     mount(None::<&str>, "/", None::<&str>, flags, None::<&str>)?;

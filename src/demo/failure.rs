@@ -1,4 +1,4 @@
-//! Why a program of the laboratory ended without an answer.
+//! Errors that abort a lab command before it has a result.
 
 use std::io;
 
@@ -6,7 +6,7 @@ use super::cluster::ClusterError;
 use super::lab::LabError;
 use super::service::ServiceError;
 
-/// What went wrong with the laboratory itself, not with what it looks at.
+/// A failure of the lab itself, as opposed to a finding about the cluster under test.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
     #[error(transparent)]
@@ -21,7 +21,7 @@ pub(super) enum Failure {
     Json(#[from] serde_json::Error),
     #[error("failed to make the hosts' disks: {0}")]
     Disk(nix::Error),
-    /// A machine of one's own does not do what it should.
+    /// An operation on a real machine failed.
     #[error("{0}")]
     Machine(String),
 }

@@ -1,5 +1,5 @@
-//! The power switch: a device that cuts a host's power when a fence agent asks, and the agent that asks. They speak
-//! one line each way over a socket in the laboratory's directory.
+//! The lab's fence device (a simulated power switch) and its fence agent. They exchange a one-line
+//! request and response over a socket in the lab directory.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -17,25 +17,26 @@ use crate::clock;
 const SOCKET: &str = "switch.sock";
 const DEFAULT_DIR: &str = "/run/systole-lab";
 
-/// The device.
+/// Simulated power switch.
 pub(super) struct Switch {
-    /// Each host that there is, and what has power of it.
+    /// Power state of each host; `None` means off.
     power: Mutex<BTreeMap<String, Option<Powered>>>,
     log: Mutex<Vec<(u64, String)>>,
-    /// Held while a host is being killed: who asks meanwhile is answered when nothing runs there any more.
+    /// Held while a host is being killed, so that concurrent requests return only after all its
+    /// processes are gone.
     killing: Mutex<()>,
-    /// When nothing ran on which host any more (microseconds since boot).
+    /// Time (microseconds since boot) at which each killed host had no processes left.
     deaths: Mutex<Vec<(u64, String)>>,
     delay: Duration,
     service_network: bool,
 }
 
-/// A host that is switched on.
+/// A powered-on host.
 #[derive(Clone)]
 struct Powered {
-    /// Its pid 1.
+    /// The host's init process (PID 1).
     pid: i32,
-    /// If it has one that is more than a directory.
+    /// The host's disk, if it is a real file system.
     disk: Option<Arc<Disk>>,
 }
 
@@ -76,7 +77,8 @@ impl Switch {
             .clone()
     }
 
-    /// Kills all that runs on the host, and returns once nothing does any more, whoever killed it.
+    /// Kills all processes of the host and returns once they are gone, even if another caller
+    /// killed them.
     pub(super) fn kill(&self, name: &str) {
         let _killing = self.killing.lock().unwrap_or_else(PoisonError::into_inner);
         let host = self.power().get_mut(name).and_then(Option::take);
@@ -93,7 +95,7 @@ impl Switch {
         }
     }
 
-    /// When a host was last without power, not later than then.
+    /// Returns the time of the host's last power-off at or before `by_us`.
     pub(super) fn died(&self, name: &str, by_us: u64) -> Option<u64> {
         let deaths = self.deaths();
         let mut all = deaths.iter().rev().filter(|(_, host)| host == name);
@@ -139,7 +141,8 @@ impl Switch {
                     "switch: asked to cut the power of {host} ({action})"
                 ));
                 thread::sleep(self.delay);
-                // A kernel answers for its addresses until the last of its processes is gone, and a little longer.
+                // Unplug first: the kernel answers for a host's addresses until shortly after its
+                // last process exits.
                 let service = self.service_network.then(|| format!("{host}.svc"));
                 let mut cables = std::iter::once(host.to_owned()).chain(service);
                 let cut = match power {
@@ -190,8 +193,8 @@ const METADATA: &str = r#"<?xml version="1.0"?>
   </actions>
 </resource-agent>"#;
 
-/// The fence agent: `key=value` lines on standard input, or the words `ACTION HOST` as `fence_hook` gives them.
-/// Success only by exit status 0.
+/// Entry point of the fence agent. Takes `key=value` lines on standard input, or the arguments
+/// `ACTION HOST` as passed by `fence_hook`. Only exit status 0 means success.
 pub(super) fn agent(words: &[&str]) -> u8 {
     let mut input = String::new();
     if let [action, plug] = words {

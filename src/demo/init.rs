@@ -1,8 +1,8 @@
-//! The inside of a laboratory host. Its pid 1 has what a machine has: a network card, private `/run`, a name, and a
-//! small service that answers on every address with the host's name. Orders come as JSON lines on standard input;
-//! what happened leaves on standard output.
+//! Init process of a lab host. PID 1 provides a network interface, a private `/run`, a host name,
+//! and a small echo service that replies with the host name on every address. It reads commands as
+//! JSON lines on standard input and writes events to standard output.
 //!
-//! `lab-host` first unshares and starts pid 1; killing pid 1 is the power switch.
+//! `lab-host` first unshares the namespaces and starts PID 1. Killing PID 1 simulates a power cut.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, IoSlice, IoSliceMut, Write};
@@ -34,13 +34,13 @@ use super::wires::Wires;
 use crate::clock;
 use crate::process::favour_this_thread;
 
-/// Where the answering service listens.
+/// UDP port of the echo service.
 pub(super) const ANSWER_PORT: u16 = 7777;
 
-/// What a host is told.
+/// Command sent to a host.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Order {
-    /// Sets up a network card.
+    /// Configures a network interface.
     Address {
         link: String,
         ip: Ipv4Addr,
@@ -54,34 +54,35 @@ pub(super) enum Order {
         out: PathBuf,
         err: PathBuf,
     },
-    /// Sends a signal to a program that was started.
+    /// Sends a signal to a started program.
     Signal { key: u64, signal: i32 },
 }
 
-/// What a host says.
+/// Event reported by a host.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum News {
-    /// Pid 1 exists (its number as seen by the laboratory).
+    /// The init process was created, with this PID in the lab's namespace.
     Born { pid: i32 },
-    /// Furnished, ready for orders.
+    /// Setup is complete and the host accepts commands.
     Ready,
-    /// An order (address) was carried out.
+    /// An `Address` command completed.
     Done,
-    /// A program runs.
+    /// A program started.
     Started { key: u64, pid: i32 },
-    /// A program ended: exit status, or 128 + signal.
+    /// A program exited, with its exit status or 128 + signal.
     Ended { key: u64, code: i32 },
-    /// An address came or went, in microseconds since boot.
+    /// An address was added or removed. The time is in microseconds since boot.
     Address {
         ip: Ipv4Addr,
         here: bool,
         at_us: u64,
     },
-    /// An order failed.
+    /// A command failed.
     Failed { key: Option<u64>, why: String },
 }
 
-/// Both stages of a host: `lab-host NAME LAB_DIR`, and `lab-host NAME LAB_DIR inside`.
+/// Entry point for both stages of a host: `lab-host NAME LAB_DIR` and
+/// `lab-host NAME LAB_DIR inside`.
 pub(super) fn main(args: &[&str]) -> u8 {
     let done = match args {
         [name, lab] => power(name, lab),
@@ -97,7 +98,7 @@ pub(super) fn main(args: &[&str]) -> u8 {
     }
 }
 
-/// The power supply: new namespaces, and pid 1 in them.
+/// First stage: creates the namespaces and starts PID 1 in them.
 fn power(name: &str, lab: &str) -> io::Result<()> {
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
     unshare(
@@ -116,7 +117,7 @@ fn power(name: &str, lab: &str) -> io::Result<()> {
     child.wait().map(drop)
 }
 
-/// The life of pid 1.
+/// Second stage: the main loop of PID 1.
 fn live(name: &str, lab: &Path) -> io::Result<()> {
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
     furnish(name, lab)?;
@@ -144,10 +145,10 @@ fn live(name: &str, lab: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// What a machine has that boots: `/run` (with the laboratory still in it), `/tmp` and `/dev/shm` are empty, and `/proc`, the
-/// number of this boot and the host name are its own.
+/// Sets up the state of a freshly booted machine: empty `/run` (except for the lab directory),
+/// `/tmp` and `/dev/shm`, and its own `/proc`, boot ID and host name.
 fn furnish(name: &str, lab: &Path) -> io::Result<()> {
-    // Disks of hosts come and go here as in the laboratory; what this host mounts is its own.
+    // Disk mounts propagate from the lab to this host, but this host's own mounts stay private.
     let follow = MsFlags::MS_REC | MsFlags::MS_SLAVE;
     mount(None::<&str>, "/", None::<&str>, follow, None::<&str>)?;
     let bind = |from: &Path, to: &Path| {
@@ -218,7 +219,8 @@ fn obey(order: Order, runtime: &tokio::runtime::Runtime, children: &Children) {
             out,
             err,
         } => {
-            // Held until the child is entered, so that the reaper does not see a stranger.
+            // Hold the lock until the child is registered, so that the reaper does not see an
+            // unknown PID.
             let mut known = children.lock().unwrap_or_else(PoisonError::into_inner);
             tell(&match start(&argv, &env, &out, &err) {
                 Ok(pid) => {
@@ -268,12 +270,12 @@ fn start(
     Ok(child.id().cast_signed())
 }
 
-/// Pid 1 buries everybody: its own children and those left behind.
+/// Reaps all processes as PID 1, both its own children and orphans.
 fn reap(children: &Children) {
     loop {
         let waiting = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
         if rustix::process::waitid(WaitId::All, waiting).is_err() {
-            thread::sleep(Duration::from_millis(5)); // nobody there
+            thread::sleep(Duration::from_millis(5)); // no children
             continue;
         }
         let mut known = children.lock().unwrap_or_else(PoisonError::into_inner);
@@ -289,7 +291,7 @@ fn reap(children: &Children) {
     }
 }
 
-/// Answers each question with its own bytes and our name, from the address that was asked.
+/// Replies to each probe with its payload and the host name, from the address that was probed.
 fn answer(socket: &UdpSocket, name: &str) {
     let mut buffer = [0u8; 64];
     let mut control = nix::cmsg_space!(nix::libc::in_pktinfo);
@@ -331,8 +333,9 @@ fn answer(socket: &UdpSocket, name: &str) {
     }
 }
 
-/// The truth about who has which address when, from the kernel itself. It gives no moments, so they are taken here, before
-/// anything else on the machine has its turn: a watcher that waits for a processor makes one address overlap another.
+/// Reports address changes from the kernel, the ground truth for which host holds an address.
+/// Netlink events have no timestamps, so this thread takes them at realtime priority: a scheduling
+/// delay would look like two hosts holding the address at once.
 fn watch_addresses() {
     if let Err(e) = favour_this_thread() {
         drop(writeln!(
@@ -378,7 +381,7 @@ fn local(address: &AddressMessage) -> Option<Ipv4Addr> {
     })
 }
 
-/// One line of news; whole lines even from several threads.
+/// Writes one event as a line. Lines from different threads do not interleave.
 fn tell(news: &News) {
     if let Ok(line) = serde_json::to_string(news) {
         drop(writeln!(io::stdout().lock(), "{line}"));

@@ -1,6 +1,7 @@
-//! Who lets a disk go on again. Everybody who writes to a file system that stands still waits in the kernel, and can't be
-//! killed there: a laboratory that ended meanwhile would never be gone. So a process outside of it stops file systems when
-//! it is asked, and lets them go on when their time is over, or when nobody is there any more who asked.
+//! The keeper, a helper process that freezes and thaws file systems. A process that writes to a
+//! frozen file system blocks in the kernel and cannot be killed, so a lab that exits during a
+//! freeze would hang forever. The keeper therefore runs outside the lab. It freezes a file system
+//! on request, and thaws it when the time is up or the requester is gone.
 //!
 //! ```text
 //! systole demo ---lifeline---> keeper <---one connection for each stall--- systole demo, inside
@@ -25,25 +26,25 @@ use rustix::net::{
 use super::enclose::INSIDE;
 use crate::clock::Mono;
 
-/// What [`INSIDE`] says to the keeper.
+/// Value of [`INSIDE`] that selects the keeper role.
 pub(super) const KEEPER: &str = "keeper";
-/// Where the laboratory finds its keeper.
+/// Environment variable that holds the path of the keeper's socket.
 const SOCKET: &str = "SYSTOLE_LAB_KEEPER";
 const STOPPED: &[u8] = b"stopped";
 
-/// How a disk stands still.
+/// Timing of a disk stall.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stutter {
-    /// For how long it does nothing at all.
+    /// Duration of each freeze.
     pub stop_ms: u64,
-    /// For how long it works after that, before it stops again.
+    /// Time between freezes.
     pub go_ms: u64,
-    /// When all is over.
+    /// Total duration.
     pub for_ms: u64,
 }
 
 impl Stutter {
-    /// Once, for so long.
+    /// Returns a single stall of `ms` milliseconds.
     pub fn once(ms: u64) -> Self {
         Self {
             stop_ms: ms,
@@ -53,17 +54,18 @@ impl Stutter {
     }
 }
 
-/// A keeper of our own; it ends when this is dropped, or when we end, however we do.
+/// Handle for the keeper process, which exits when this is dropped or this process exits for any
+/// reason.
 pub(super) struct Keeper {
     path: PathBuf,
     _lifeline: UnixStream,
 }
 
 impl Keeper {
-    /// Must be called outside of the laboratory's namespaces.
+    /// Starts the keeper. Must be called outside the lab's namespaces.
     pub(super) fn start() -> io::Result<Self> {
         let path = env::temp_dir().join(format!("systole-lab-{}.socket", std::process::id()));
-        drop(fs::remove_file(&path)); // of a process that had our number
+        drop(fs::remove_file(&path)); // stale socket of an earlier process with our PID
         let listener = UnixListener::bind(&path)?;
         let lifeline = UnixStream::connect(&path)?;
         #[expect(clippy::disallowed_methods, reason = "this is us again, not an agent")]
@@ -80,19 +82,20 @@ impl Keeper {
         })
     }
 
-    /// By which variable the laboratory finds it.
+    /// Returns the environment variable and socket path by which the lab finds the keeper.
     pub(super) fn address(&self) -> (&'static str, &Path) {
         (SOCKET, &self.path)
     }
 }
 
-/// A disk that stands still, or stutters, until its time is over or this is dropped.
+/// An active disk stall, which lasts until its time is up or this is dropped.
 pub(super) struct Stall {
     line: UnixStream,
 }
 
 impl Stall {
-    /// Asks the keeper to stop the file system of `dir`. Several can be asked for before one waits for the first.
+    /// Asks the keeper to freeze the file system of `dir`. Does not wait, so several requests can
+    /// be in flight.
     pub(super) fn ask(dir: BorrowedFd<'_>, how: Stutter) -> io::Result<Self> {
         let path = env::var_os(SOCKET)
             .ok_or_else(|| io::Error::other("only root can make disks stand still"))?;
@@ -107,7 +110,7 @@ impl Stall {
         Ok(Self { line })
     }
 
-    /// Waits until it stands still for the first time.
+    /// Waits for the first freeze to take effect.
     pub(super) fn await_stop(&self) -> io::Result<()> {
         let mut answer = [0; 200];
         let length = (&self.line).read(&mut answer)?;
@@ -118,7 +121,7 @@ impl Stall {
         Err(io::Error::other(format!("the disk does not stop: {why}")))
     }
 
-    /// Whether its time is over.
+    /// Whether the stall has ended.
     pub(super) fn is_over(&self) -> bool {
         let mut one = [0; 1];
         let looked = self.line.set_nonblocking(true);
@@ -129,16 +132,16 @@ impl Stall {
 }
 
 impl Drop for Stall {
-    /// Returns when the disk works again.
+    /// Blocks until the disk is thawed.
     fn drop(&mut self) {
         let _ = self.line.shutdown(Shutdown::Write);
         let _ = (&self.line).read_to_end(&mut Vec::new());
     }
 }
 
-/// The life of the keeper. Its standard input is the socket on which it is asked.
+/// Main loop of the keeper. Its standard input is the listening socket.
 pub(super) fn keep() -> io::Result<()> {
-    // Ctrl-C ends the laboratory, and only then us.
+    // Start a new session, so that Ctrl-C stops the lab first and the keeper exits afterwards.
     let _ = rustix::process::setsid();
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
     let path = listener.local_addr()?.as_pathname().map(Path::to_owned);
@@ -208,7 +211,7 @@ fn question(line: &UnixStream) -> io::Result<(OwnedFd, Stutter)> {
     }
 }
 
-/// Waits for so long; whether who asked is gone, or wants it to end.
+/// Waits up to `wait_ms`. Returns whether the requester disconnected or cancelled the stall.
 fn hung_up(line: &UnixStream, wait_ms: u64) -> bool {
     let wait = Duration::from_millis(wait_ms.max(1));
     if line.set_read_timeout(Some(wait)).is_err() {
@@ -223,7 +226,8 @@ fn hung_up(line: &UnixStream, wait_ms: u64) -> bool {
     })
 }
 
-/// Nobody else can do it, so it is tried until it is done, or was not needed.
+/// Thaws a file system, retrying until it succeeds or is not frozen, because no other process can
+/// do it.
 fn thaw(dir: &OwnedFd) {
     while let Err(e) = freeze("--unfreeze", dir)
         && !e.to_string().contains("Invalid argument")

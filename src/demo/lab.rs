@@ -1,10 +1,11 @@
-//! A laboratory of hosts: build it, boot hosts, run programs in them, pull cables, cut power. Tests and the demo
-//! share it. Everything is private to the process (see [`super::enclose`]) and ends with it.
+//! The lab, a test harness of simulated hosts: it boots hosts, runs programs on them, unplugs
+//! cables and cuts power. Used by the tests and the demo. Everything is private to the process (see
+//! [`super::enclose`]) and disappears with it.
 //!
 //! ```text
 //!   host1 eth0 --- host1 ]                 10.77.0.1
-//!   host2 eth0 --- host2 ] bridge `lan`    10.77.0.2        one more bridge `svc`, 10.78.0.x on eth1,
-//!   client eth0 -- client]                 10.77.0.250      when asked for
+//!   host2 eth0 --- host2 ] bridge `lan`    10.77.0.2        optional second bridge `svc`,
+//!   client eth0 -- client]                 10.77.0.250      10.78.0.x on eth1
 //! ```
 
 use std::collections::BTreeMap;
@@ -32,55 +33,56 @@ const LAN: &str = "lan";
 const SERVICE: &str = "svc";
 const BOOT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What to build.
+/// Lab configuration.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// How many cluster hosts, named host1, host2, ...
+    /// Number of cluster hosts, named host1, host2, ...
     pub hosts: u8,
-    /// The `systole` program; the hosts run it.
+    /// Path of the `systole` binary that the hosts run.
     pub program: PathBuf,
-    /// How long the power switch takes.
+    /// Delay of the power switch.
     pub fence_delay: Duration,
-    /// A second network, 10.78.0.x, to cut hosts off from each other but not from the client.
+    /// Whether to add a second network, 10.78.0.x, so that hosts can be partitioned from each other
+    /// but not from the client.
     pub service_network: bool,
-    /// Where the hosts' disks are; in memory when absent. Each is a file system of its own where this can be had
-    /// ([`Lab::file_systems`]), and a directory elsewhere.
+    /// Directory for the hosts' disks; `None` keeps them in memory. Each disk is a separate file
+    /// system where supported ([`Lab::file_systems`]), otherwise a directory.
     pub disks: Option<PathBuf>,
 }
 
-/// Something in the laboratory broke.
+/// Error from the lab.
 #[derive(Debug, thiserror::Error)]
 pub enum LabError {
-    /// Links, files or processes of the laboratory itself.
+    /// An operation on the lab's own links, files or processes failed.
     #[error("failed to {what}: {cause}")]
     Broken {
-        /// What was tried.
+        /// The attempted operation.
         what: String,
-        /// Why it failed.
+        /// Underlying error.
         cause: io::Error,
     },
-    /// A host that is switched off was asked for something.
+    /// A command was sent to a powered-off host.
     #[error("failed to use {0}: it is switched off")]
     Off(String),
-    /// Waited in vain.
+    /// A wait timed out.
     #[error("failed to {what} within {} s", .limit.as_secs_f64())]
     TooSlow {
-        /// What was waited for.
+        /// The awaited operation.
         what: String,
-        /// How long.
+        /// The timeout.
         limit: Duration,
     },
 }
 
-/// A program that runs, or ran, in a host.
+/// A program started on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Job {
-    /// Where.
+    /// Host on which it was started.
     pub host: String,
     key: u64,
 }
 
-/// What a program left.
+/// Result of a finished program.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Output {
     /// Exit status, or 128 + signal.
@@ -91,27 +93,27 @@ pub struct Output {
     pub err: String,
 }
 
-/// An address was on a host from then to then (microseconds since boot); `until_us` is open while it is there.
+/// Interval during which a host held an address, in microseconds since boot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Held {
-    /// Since when.
+    /// Start of the interval.
     pub from_us: u64,
-    /// Until when.
+    /// End of the interval, or `None` while the address is still held.
     pub until_us: Option<u64>,
 }
 
-/// An address was on two hosts.
+/// Interval during which two hosts held the same address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Twice {
-    /// On which.
+    /// The two hosts.
     pub hosts: [String; 2],
-    /// Since when, in microseconds since boot.
+    /// Start, in microseconds since boot.
     pub from_us: u64,
-    /// For how long, in microseconds.
+    /// Duration, in microseconds.
     pub for_us: u64,
 }
 
-/// The laboratory.
+/// A set of simulated hosts with their network and power switch.
 pub struct Lab {
     dir: PathBuf,
     plan: Plan,
@@ -119,7 +121,7 @@ pub struct Lab {
     hosts: BTreeMap<String, Host>,
     switch: Arc<Switch>,
     pub(super) disks: Disks,
-    /// Cables that are not as they should be.
+    /// Active network impairments, by host.
     rough: Mutex<BTreeMap<String, Laid>>,
     next_key: Mutex<u64>,
 }
@@ -143,7 +145,8 @@ struct State {
 }
 
 impl Lab {
-    /// Builds switch and client, and boots all hosts. [`super::enclose::enclose`] must have been called.
+    /// Creates the switch and the client, and boots all hosts. [`super::enclose::enclose`] must
+    /// have been called.
     pub fn build(plan: Plan) -> Result<Self, LabError> {
         let dir = PathBuf::from("/run/systole-lab");
         broken("make the laboratory's directory", fs::create_dir_all(&dir))?;
@@ -200,7 +203,7 @@ impl Lab {
         self.boot(name)
     }
 
-    /// Programs by their names, and agents where OCF expects them.
+    /// Installs symlinks for the programs, and the agents under the OCF root.
     fn install(&self) -> Result<(), LabError> {
         let link = |to: &Path, at: PathBuf| {
             if let Some(parent) = at.parent() {
@@ -208,7 +211,7 @@ impl Lab {
             }
             std::os::unix::fs::symlink(to, at)
         };
-        // Hosts do not see all directories of this machine.
+        // Bind-mount the binary, because hosts do not see all directories of this machine.
         let program = &self.program();
         broken("install programs", show(&self.plan.program, program))?;
         for name in ["systole", "crm", "fence_netns"] {
@@ -262,7 +265,7 @@ impl Lab {
         Ipv4Addr::new(10, 78, 0, number)
     }
 
-    /// Which host has this MAC.
+    /// Returns the host with this MAC address.
     pub fn by_mac(&self, mac: [u8; 6]) -> Option<&str> {
         self.hosts
             .iter()
@@ -270,23 +273,23 @@ impl Lab {
             .map(|(name, _)| name.as_str())
     }
 
-    /// The laboratory's directory, the same path in every host.
+    /// The lab directory, which has the same path on every host.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// The `systole` program, the same path here and in every host.
+    /// The `systole` binary, which has the same path here and on every host.
     pub fn program(&self) -> PathBuf {
         self.dir.join("program/systole")
     }
 
-    /// The process id of a program that runs, as its host sees it.
+    /// Returns the PID of a running program in its host's namespace.
     pub fn pid(&self, job: &Job) -> Option<i32> {
         let host = self.host(&job.host).ok()?;
         lock(&host.state.0).started.get(&job.key).copied()
     }
 
-    /// A directory with the programs by their names.
+    /// The directory with symlinks for the programs.
     pub fn bin(&self) -> PathBuf {
         self.dir.join("bin")
     }
@@ -296,7 +299,8 @@ impl Lab {
         self.dir.join("ocf")
     }
 
-    /// What survives a crash of the host; the same path here and in every host.
+    /// The host's persistent directory, which survives a crash. It has the same path here and on
+    /// every host.
     pub fn disk(&self, name: &str) -> PathBuf {
         self.dir.join(name).join("disk")
     }
@@ -306,12 +310,12 @@ impl Lab {
         self.dir.join(name).join(format!("{what}.log"))
     }
 
-    /// What the power switch did, and when (microseconds since boot).
+    /// Returns the power switch's log, with times in microseconds since boot.
     pub fn switch_log(&self) -> Vec<(u64, String)> {
         self.switch.log()
     }
 
-    /// Switches a host on: namespaces, cable, addresses. It runs nothing yet.
+    /// Powers a host on: creates its namespaces, links and addresses. Starts no programs.
     pub fn boot(&self, name: &str) -> Result<(), LabError> {
         let host = self.host(name)?;
         let disk = self.disks.of(name);
@@ -387,7 +391,8 @@ impl Lab {
         Ok(())
     }
 
-    /// Power off: cable dead, every process of the host killed. Returns when all are gone.
+    /// Powers a host off: takes its links down and kills all its processes. Returns when they are
+    /// gone.
     pub fn crash(&self, name: &str) -> Result<(), LabError> {
         self.cut(name)?;
         self.switch.kill(name);
@@ -401,7 +406,7 @@ impl Lab {
         self.host(name).is_ok_and(|host| lock(&host.state.0).ready)
     }
 
-    /// Pulls all cables of the host at the switch; it lives on.
+    /// Unplugs all of the host's cables at the switch. The host keeps running.
     pub fn cut(&self, name: &str) -> Result<(), LabError> {
         self.plug(name, false)?;
         if self.plan.service_network {
@@ -411,12 +416,13 @@ impl Lab {
         }
     }
 
-    /// Pulls only the cable to the other hosts; the client still reaches it on the service network.
+    /// Unplugs only the link to the other hosts. The client can still reach the host on the service
+    /// network.
     pub fn cut_from_hosts(&self, name: &str) -> Result<(), LabError> {
         self.plug(name, false)
     }
 
-    /// Puts all cables back.
+    /// Reconnects all of the host's cables.
     pub fn heal(&self, name: &str) -> Result<(), LabError> {
         self.plug(name, true)?;
         if self.plan.service_network {
@@ -433,11 +439,11 @@ impl Lab {
         broken(&format!("switch the cable of {port}"), done)
     }
 
-    /// Makes the host's cable to the other hosts a rough one for what is sent to it, instead of whatever it was; the
-    /// same `seed` draws the same fates.
+    /// Impairs traffic to the host on its cluster link, replacing any previous impairment. The same
+    /// `seed` gives the same per-frame decisions.
     ///
     /// # Errors
-    /// The kernel gives no tap device: no `/dev/net/tun`, or not for us.
+    /// Fails if no tap device can be created because `/dev/net/tun` is missing or inaccessible.
     pub fn roughen(&self, name: &str, how: Rough, seed: u64) -> Result<(), LabError> {
         self.smooth(name)?;
         let laid = self.runtime.block_on(Laid::lay(LAN, name, how, seed));
@@ -446,7 +452,7 @@ impl Lab {
         Ok(())
     }
 
-    /// The end of [`Lab::roughen`], if there was one.
+    /// Removes the impairment added by [`Lab::roughen`], if any.
     pub fn smooth(&self, name: &str) -> Result<(), LabError> {
         let Some(laid) = lock(&self.rough).remove(name) else {
             return Ok(());
@@ -455,15 +461,15 @@ impl Lab {
         broken(&format!("take the rough cable to {name} away"), done)
     }
 
-    /// Nothing arrives at a host any more, and what it sends still does; or the end of that. False when the program ip is
-    /// not there, or refuses.
+    /// Starts or ends a one-way partition in which the host can send but not receive. Returns
+    /// `false` if `ip` is missing or fails.
     pub fn deafen(&self, name: &str, deaf: bool) -> bool {
         let (on, flush) = if deaf {
             ("off", "fdb_flush")
         } else {
             ("on", "")
         };
-        // Not flooded to, and not learnt: the switch has nothing to send there.
+        // With flooding and learning disabled, the bridge forwards nothing to this port.
         let flags = format!("flood {on} mcast_flood {on} bcast_flood {on} learning {on} {flush}");
         self.iproute(
             "ip",
@@ -473,7 +479,7 @@ impl Lab {
 
     fn iproute(&self, program: &str, line: &str) -> bool {
         let words = line.split_whitespace();
-        // `tc` is where only administrators look for programs.
+        // `tc` is in an sbin directory, which is usually only in root's `PATH`.
         let spec = crate::process::Spec::new(program).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
         let spec = words.fold(spec, crate::process::Spec::arg);
         let ended = self
@@ -538,7 +544,7 @@ impl Lab {
         }
     }
 
-    /// Runs a program in a host to its end.
+    /// Runs a program on a host and waits for it to exit.
     pub fn run(
         &self,
         name: &str,
@@ -569,7 +575,7 @@ impl Lab {
         })
     }
 
-    /// Waits for the end of a program; its exit status, or 128 + signal.
+    /// Waits for a program to exit. Returns its exit status, or 128 + signal.
     pub fn ended(&self, job: &Job, limit: Duration) -> Result<i32, LabError> {
         self.wait_for(&job.host, "end a program", limit, |state| {
             state
@@ -580,7 +586,7 @@ impl Lab {
         })
     }
 
-    /// Whether a program still runs.
+    /// Whether a program is still running.
     pub fn runs(&self, job: &Job) -> bool {
         self.host(&job.host).is_ok_and(|host| {
             let state = lock(&host.state.0);
@@ -601,7 +607,8 @@ impl Lab {
         )
     }
 
-    /// When a host had an address: the kernel's own record, not what anybody believed.
+    /// Returns the intervals during which a host held an address, according to the kernel rather
+    /// than the cluster status.
     pub fn held(&self, name: &str, ip: Ipv4Addr) -> Vec<Held> {
         let Ok(host) = self.host(name) else {
             return Vec::new();
@@ -617,7 +624,8 @@ impl Lab {
                     });
                 }
                 (Some(it), false, Some(held)) if it == ip => held.until_us = Some(at_us),
-                // We hear of the end of its processes later than the switch, which says that they are gone.
+                // Prefer the switch's timestamp, because we learn of the processes' exit later than
+                // it does.
                 (None, _, Some(held)) => {
                     let died = self.switch.died(name, at_us);
                     let died = died.filter(|died| *died >= held.from_us);
@@ -629,7 +637,7 @@ impl Lab {
         all
     }
 
-    /// Who has the address now.
+    /// Returns the hosts that currently hold the address.
     pub fn holders(&self, ip: Ipv4Addr) -> Vec<String> {
         let has = |name: &String| {
             self.held(name, ip)
@@ -639,12 +647,13 @@ impl Lab {
         self.names().into_iter().filter(has).collect()
     }
 
-    /// For how long, in microseconds, an address was on two hosts at once: a true split brain.
+    /// Returns the total time, in microseconds, for which two hosts held the address at once (split
+    /// brain).
     pub fn held_twice_us(&self, ip: Ipv4Addr) -> u64 {
         self.held_twice(ip).iter().map(|twice| twice.for_us).sum()
     }
 
-    /// Each time that an address was on two hosts at once.
+    /// Returns each interval during which two hosts held the address at once.
     pub fn held_twice(&self, ip: Ipv4Addr) -> Vec<Twice> {
         let now = clock::boot_us();
         let spans: Vec<(String, u64, u64)> = self
@@ -712,7 +721,7 @@ impl Lab {
     }
 }
 
-/// Makes a file appear at another path, too.
+/// Bind-mounts a file at another path.
 fn show(file: &Path, at: &Path) -> io::Result<()> {
     if let Some(parent) = at.parent() {
         fs::create_dir_all(parent)?;

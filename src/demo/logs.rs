@@ -1,10 +1,10 @@
-//! What daemons suspect, as their logs say it.
+//! Finds failure suspicions in the daemon logs.
 
 use super::lab::Lab;
 
-/// What it is called when a node has no run lease any more.
+/// Label for the loss of a node's run lease.
 pub(super) const LEASE_LOST: &str = "a lease was lost";
-/// What a daemon says when it suspects something, and what to call it.
+/// Log fragments that indicate a suspected failure, each with its label.
 const SUSPICIONS: [(&str, &str); 7] = [
     ("does not hear ", "a node was called silent"),
     ("coordinates from term ", "an election"),
@@ -15,14 +15,14 @@ const SUSPICIONS: [(&str, &str); 7] = [
     ("Event failed", "an operation failed"),
 ];
 
-/// The logs of all daemons, and how far each was read.
+/// Incremental reader for the logs of all daemons.
 pub(super) struct Logs<'a> {
     lab: &'a Lab,
     read: Vec<(String, usize)>,
 }
 
 impl<'a> Logs<'a> {
-    /// What is in them now is no news.
+    /// Starts reading at the current end of each log.
     pub(super) fn new(lab: &'a Lab) -> Self {
         let names = lab.names().into_iter();
         let mut logs = Self {
@@ -33,13 +33,13 @@ impl<'a> Logs<'a> {
         logs
     }
 
-    /// Suspicions since the last look, and whose they are.
+    /// Returns the suspicions logged since the last call, each with its host.
     pub(super) fn news(&mut self) -> Vec<(String, String)> {
         let mut found = Vec::new();
         for (host, read) in &mut self.read {
             let log = std::fs::read_to_string(self.lab.log(host, "daemon")).unwrap_or_default();
             let new = log.get(*read..).unwrap_or_default();
-            // A line that is still being written is for the next look.
+            // Leave a partially written line for the next call.
             let whole = new.rfind('\n').map_or(0, |end| end + 1);
             *read += whole;
             found.extend(suspicions(&new[..whole]).map(|what| (host.clone(), what)));
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_daemon_suspects_is_found_in_its_log() {
+    fn finds_suspicions_in_daemon_log() {
         let log = "12:00:00Z  INFO vip_monitor_5000 on n1: OK (2 ms)\n12:00:01Z  INFO does not hear n2 any more\n\
                    12:00:02Z  INFO coordinates from term 4 on\n";
         let found: Vec<String> = suspicions(log).collect();
@@ -70,9 +70,9 @@ mod tests {
         assert!(found[1].starts_with("an election"));
     }
 
-    /// Who changes what a daemon says has to change it here, too.
+    /// Rewording one of these log messages requires updating `SUSPICIONS`.
     #[test]
-    fn daemons_still_say_so() {
+    fn suspicion_patterns_exist_in_daemon_sources() {
         let src = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
         let mut folders = vec![src.clone()];
         let mut text = String::new();

@@ -1,7 +1,9 @@
-//! The demo: hosts, switch, client and fence device on one machine, as private namespaces, around real daemons.
-//! Enters: what to build, which fault, how often.
-//! Leaves: measured outages, a timeline, and a laboratory that the end-to-end tests use too.
-//! May touch: namespaces, links and processes of its own making; they end with it.
+//! Demo and test lab: real daemons on simulated hosts, with a switch, a client and a fence device,
+//! all in private namespaces on one machine.
+//!
+//! Inputs: the cluster to build, the fault to inject and the number of rounds.
+//! Outputs: measured outages and a timeline. The end-to-end tests use the same lab.
+//! Side effects: creates namespaces, links and processes, which disappear when it exits.
 
 pub mod enclose;
 pub mod lab;
@@ -24,8 +26,9 @@ mod report;
 mod run;
 mod wires;
 
-/// Runs a part of the demo if the program was called as one: `demo`, the inside of a host, the client's prober, or
-/// the laboratory's fence agent. Must be called before any thread is started. Returns the exit status then.
+/// Dispatches to a lab entry point (such as `demo`, a host's init, the prober or the fence agent)
+/// if the arguments select one, and returns its exit status. Must be called before any thread is
+/// started.
 pub fn called_as(args: &[String]) -> Option<u8> {
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     let fence_agent = words

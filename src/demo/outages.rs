@@ -1,11 +1,14 @@
-//! `systole lab outages`: machines lose their power one after another, and what a client misses is measured: of an address
-//! on the lost machine, and of one on a machine that is well and should not notice.
-//! Enters: the options of the command: how often, and how hard the others have it meanwhile.
-//! Leaves: a report of outages, and of what happened to machines that nobody touched.
-//! May touch: what the laboratory may: namespaces, links, loop devices and processes that it made.
+//! `systole lab outages`: cuts power to one host after another and measures the outage that a
+//! client sees, both for an address on the failed host and for one on a healthy host, which should
+//! be unaffected.
+//!
+//! Inputs: the command options: the number of rounds, and the disk stress on the surviving hosts.
+//! Outputs: a report of the outages and of any harm to healthy hosts.
+//! Side effects: those of the lab: the namespaces, links, loop devices and processes that it
+//! created.
 //!
 //! ```text
-//! round:   two addresses come  ->  disks stop, one host's power is cut  ->  both are watched  ->  it comes back  ->  they go
+//! round:   add two addresses -> stall disks, cut one host's power -> probe both -> boot it -> delete them
 //! ```
 
 mod watch;
@@ -25,11 +28,12 @@ use super::enclose::{Side, enclose};
 use super::failure::Failure;
 use super::lab::{Lab, Plan};
 
-/// What is there in every round.
+/// Base configuration for all rounds.
 const POWER: &str = "property stonith-enabled=true no-quorum-policy=stop\nrsc_defaults resource-stickiness=100\n\
 primitive power stonith:fence_hook params hook=\"/run/systole-lab/bin/fence_netns\" pcmk_host_check=none op monitor interval=60s timeout=20s\n";
 
-/// Cut the power of one host after another in a cluster of namespaces on this machine, and measure what is missed.
+/// Cut power to one host after another in a cluster of namespaces on this machine, and measure the
+/// outages.
 #[derive(Debug, Parser)]
 #[command(
     name = "outages",
@@ -38,68 +42,68 @@ has an address on the host that is lost and one on another host, which stays whe
 and nobody else lost a run lease or a resource. 1: something else happened.\nIt needs root or user namespaces; with --disks, root and e2fsprogs."
 )]
 struct Args {
-    /// How many hosts that lead are lost, and how many that follow
+    /// Number of leader failures to test; the same number of follower failures is also tested
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// Cluster hosts
+    /// Number of cluster hosts
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=9))]
     hosts: u8,
-    /// Work without a fence device: takeover waits for the lost host's lease
+    /// Run without a fence device: takeover waits for the failed host's lease to expire
     #[arg(long)]
     no_fencing: bool,
-    /// Timing of the daemons: fast, normal or wan
+    /// Timing profile of the daemons: fast, normal or wan
     #[arg(long)]
     profile: Option<String>,
-    /// Give each host a file system of its own, kept in this directory
+    /// Give each host its own file system, stored in this directory
     #[arg(long, value_name = "DIR")]
     disks: Option<PathBuf>,
-    /// Let the disks of all other hosts stand still from the moment of the loss on, for a time between 0 and this
+    /// At each failure, stall the disks of all other hosts for a random time up to this limit
     #[arg(long, default_value_t = 0, value_name = "MS", requires = "disks")]
     stall: u64,
-    /// On each host's disk another program writes and syncs all the time
+    /// Run a process on each host that continuously writes to the disk and syncs
     #[arg(long, requires = "disks")]
     busy_disk: bool,
-    /// Which sequence of stalls
+    /// Random seed for the stall durations
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Print the result as JSON; everything else goes to standard error
+    /// Print the result as JSON; all other output goes to standard error
     #[arg(long)]
     json: bool,
 }
 
-/// One lost host.
+/// Result of one host failure.
 #[derive(Debug, Clone, Serialize)]
 struct Round {
     lost: String,
-    /// Whether it led the cluster.
+    /// Whether the failed host was the leader.
     leader: bool,
-    /// For how long the disks of the others stood still.
+    /// Duration of the disk stall on the other hosts.
     stall_ms: u64,
-    /// For how long the address of the lost host was silent, at least.
+    /// Outage of the failed host's address. A lower bound if it was not recovered.
     outage_ms: f64,
-    /// Whether another host answers for it.
+    /// Whether another host took over the address.
     back: bool,
-    /// The longest silence of the address on a host that was well.
+    /// Longest outage of the address on the healthy host.
     other_silence_ms: f64,
-    /// What happened to hosts that were well.
+    /// Harm to healthy hosts.
     harm: Vec<Harm>,
-    /// Busy and waiting processes of this machine, over the last minute.
+    /// One-minute load average of this machine.
     load: f64,
 }
 
-/// What should never happen to a host that was well.
+/// An event that must never happen to a healthy host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Harm {
     /// It lost its run lease.
     LeaseLost(String),
-    /// Its daemon ended.
+    /// Its daemon exited.
     DaemonEnded(String),
     /// It was fenced.
     Fenced(String),
-    /// Its address was taken away, and came back to it.
+    /// Its address was stopped and restarted on the same host.
     Stopped(String),
-    /// Its address went to another host.
+    /// Its address moved to another host.
     Moved(String),
     /// An address was on two hosts at once.
     HeldTwice(String),
@@ -107,7 +111,7 @@ enum Harm {
     Unsettled(String),
 }
 
-/// What it comes to.
+/// Summary of all rounds.
 #[derive(Debug, Serialize)]
 struct Report {
     hosts: u8,
@@ -128,11 +132,11 @@ struct Report {
     rounds: Vec<Round>,
 }
 
-/// What a client missed.
+/// Statistics of the outages that the client saw.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 struct Outages {
     lost: usize,
-    /// Never came back while one watched.
+    /// Number of addresses that were not recovered before the timeout.
     not_back: usize,
     median_ms: f64,
     p95_ms: f64,
@@ -222,7 +226,7 @@ impl Report {
     }
 }
 
-/// The part of the laboratory that measures. Returns the exit status.
+/// Entry point of `systole lab outages`. Returns the exit status.
 pub(super) fn main(words: &[&str]) -> u8 {
     let args = match Args::try_parse_from(std::iter::once(&"systole lab outages").chain(words)) {
         Ok(args) => args,
@@ -269,7 +273,7 @@ fn outages(args: &Args) -> Result<bool, Failure> {
     for number in 0..2 * args.rounds {
         let stall_ms = dice.random_range(0..=args.stall);
         let round = watch.round(number, number % 2 == 0, stall_ms);
-        // What was measured until then is worth telling.
+        // On error, still report the rounds measured so far.
         let round = match round {
             Ok(round) => round,
             Err(e) => {
@@ -321,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_values_that_were_measured() {
+    fn percentiles_use_nearest_rank() {
         let rounds: Vec<Round> = (1..=20).map(|n| round(f64::from(n) * 10.0)).collect();
         let all = Outages::of(&rounds.iter().collect::<Vec<_>>());
         assert_eq!(
@@ -333,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn harm_to_a_healthy_host_is_never_good() {
+    fn harm_to_a_healthy_host_fails_the_report() {
         let args = Args::parse_from(["outages"]);
         assert!(Report::of(&args, vec![round(300.0)]).is_good());
         assert!(!Report::of(&args, vec![round(5000.0)]).is_good());

@@ -1,6 +1,6 @@
-//! The client's view. One small question to the virtual address every few milliseconds; each answer carries the name
-//! of the host that gave it. Beside it, "who has this address?" to everybody on the wire, so that two holders are
-//! seen even though the client's own packets reach only one of them.
+//! Measures availability from the client. Sends a small UDP probe to the virtual IP every few
+//! milliseconds; each reply carries the name of the replying host. It also broadcasts ARP requests,
+//! to detect two holders even though the probes reach only one of them.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,54 +16,55 @@ use crate::clock;
 use crate::net::garp::Wire;
 use crate::net::link::Kernel;
 
-/// Answers within this time from one host, another, and the first again mean that both had the address.
+/// Replies from host A, then B, then A again within this time mean that both held the address.
 const OVERLAP_US: u64 = 300_000;
 
-/// Something heard: when (microseconds since boot), and from whom.
+/// A received reply or ARP claim.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heard {
-    /// When.
+    /// Time of receipt, in microseconds since boot.
     pub at_us: u64,
-    /// Host name of an answer, MAC of a claim.
+    /// Sender: the host name for a reply, the MAC address for a claim.
     pub who: String,
 }
 
-/// All that the client heard.
+/// Everything the prober received.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Record {
-    /// Answers to questions.
+    /// Replies to probes.
     pub answers: Vec<Heard>,
     /// ARP frames that claim the address.
     pub claims: Vec<Heard>,
 }
 
-/// A pause between two answers.
+/// A gap between two replies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Silence {
-    /// The last answer before it.
+    /// Time of the last reply before the gap.
     pub from_us: u64,
-    /// The first answer after it; the end of the record if there was none.
+    /// Time of the first reply after the gap, or the end of the window if there was none.
     pub until_us: u64,
-    /// Who answered last.
+    /// Host that replied before the gap.
     pub before: Option<String>,
-    /// Who answers now.
+    /// Host that replied after the gap.
     pub after: Option<String>,
 }
 
 impl Silence {
-    /// How long, in milliseconds.
+    /// Returns the duration in milliseconds.
     pub fn ms(&self) -> f64 {
         (self.until_us - self.from_us) as f64 / 1000.0
     }
 }
 
 impl Record {
-    /// What the prober has written so far.
+    /// Reads what the prober has written so far.
     pub fn read(file: &Path) -> io::Result<Self> {
         Ok(Self::parse(&fs::read_to_string(file)?))
     }
 
-    /// Lines `answer TIME HOST` and `claim TIME MAC`; a last line that is still being written is left out.
+    /// Parses lines `answer TIME HOST` and `claim TIME MAC`, ignoring a partially written last
+    /// line.
     pub fn parse(text: &str) -> Self {
         let mut record = Self::default();
         let complete = text.rfind('\n').map_or("", |end| &text[..end]);
@@ -85,8 +86,8 @@ impl Record {
         record
     }
 
-    /// The longest silence from one time to another. Only answers count: the silence begins with the last answer
-    /// before it, even one before `from_us`.
+    /// Returns the longest gap between replies in a time window, ignoring ARP claims. A gap starts
+    /// at the preceding reply, even if that is before `from_us`.
     pub fn silence(&self, from_us: u64, until_us: u64) -> Silence {
         let mut longest: Option<Silence> = None;
         let mut last = self
@@ -118,19 +119,19 @@ impl Record {
         longest.expect("the end of the window makes at least one silence")
     }
 
-    /// The first answer after a time from another host than `old`.
+    /// Returns the first reply after `after_us` from a host other than `old`.
     pub fn taken_over(&self, after_us: u64, old: &str) -> Option<&Heard> {
         self.answers
             .iter()
             .find(|a| a.at_us > after_us && a.who != old)
     }
 
-    /// How often two hosts answered, or claimed the address, at the same time.
+    /// Returns how often two hosts replied or claimed the address at the same time.
     pub fn seen_twice(&self) -> usize {
         alternations(&self.answers) + alternations(&self.claims)
     }
 
-    /// When another host than before answered or claimed the address, in words, for what has to be looked into.
+    /// Describes each change of the replying or claiming host, for diagnostics.
     pub fn turns(&self) -> String {
         let of = |kind: &str, heard: &[Heard]| {
             let turns = heard.windows(2).filter(|two| two[0].who != two[1].who);
@@ -144,7 +145,7 @@ impl Record {
         [of("answers", &self.answers), of("claims", &self.claims)].join("\n")
     }
 
-    /// Answers per host after a time.
+    /// Returns the number of replies per host after `after_us`.
     pub fn count_since(&self, after_us: u64) -> BTreeMap<String, usize> {
         let mut counts = BTreeMap::new();
         for answer in self.answers.iter().filter(|a| a.at_us > after_us) {
@@ -154,7 +155,7 @@ impl Record {
     }
 }
 
-/// A, then B, then A again in no time: not a move and back.
+/// Counts A, B, A sequences that are too fast to be a move and a move back.
 fn alternations(heard: &[Heard]) -> usize {
     let mut changes: Vec<&Heard> = Vec::new();
     let mut found = 0;
@@ -163,7 +164,8 @@ fn alternations(heard: &[Heard]) -> usize {
         if let Some(last) = previous
             && last.who != next.who
         {
-            // `last` is the final word of its host; who spoke before it, and when?
+            // `last` is the final reply of its host. Check whether the new host also replied
+            // shortly before.
             let again = changes.iter().rev().any(|old| {
                 old.who == next.who && next.at_us.saturating_sub(old.at_us) < OVERLAP_US
             });
@@ -175,7 +177,7 @@ fn alternations(heard: &[Heard]) -> usize {
     found
 }
 
-/// The process in the client: `lab-prober ADDRESS INTERVAL_MS FILE`.
+/// Entry point of `lab-prober ADDRESS INTERVAL_MS FILE`, which runs on the client.
 pub(super) fn main(args: &[&str]) -> u8 {
     let done = match args {
         [ip, interval_ms, file] => match (ip.parse(), interval_ms.parse()) {
@@ -224,7 +226,7 @@ fn ask(ip: Ipv4Addr, interval_ms: u64, note: &dyn Fn(&str, &str)) -> io::Result<
         let now_us = clock::boot_us();
         if now_us >= next_us {
             number += 1;
-            // "No route" and the like is what an outage looks like.
+            // Errors such as "no route to host" are expected during an outage.
             drop(socket.send_to(&number.to_be_bytes(), (ip, ANSWER_PORT)));
             next_us = (next_us + interval_us).max(now_us);
             continue;
@@ -287,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_silence_is_the_outage() {
+    fn outage_is_the_longest_gap() {
         let record = record("100:a 105:a 110:a 900:b 905:b 910:b");
         let silence = record.silence(50_000, 1_000_000);
         assert_eq!(silence.ms(), 790.0);
@@ -300,13 +302,13 @@ mod tests {
     }
 
     #[test]
-    fn silence_to_the_end_counts() {
+    fn gap_extends_to_end_of_window() {
         let silence = record("100:a 105:a").silence(90_000, 2_105_000);
         assert_eq!((silence.ms(), silence.after), (2000.0, None));
     }
 
     #[test]
-    fn two_hosts_at_once_are_seen() {
+    fn detects_two_simultaneous_holders() {
         assert_eq!(record("100:a 105:b 110:a 115:b").seen_twice(), 2);
         let moved = record("100:a 105:b 110:b 2000:a");
         assert_eq!(moved.seen_twice(), 0);
@@ -315,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_half_written_line_is_left_out() {
+    fn ignores_partially_written_line() {
         assert_eq!(
             Record::parse("answer 5 a\nanswer 10 b\nansw").answers.len(),
             2

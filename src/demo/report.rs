@@ -1,25 +1,25 @@
-//! What was measured, for people and for programs. [p]
+//! Demo measurements and their text and JSON output. Pure: no I/O.
 
 use serde::Serialize;
 
-/// One fault and what the client saw of it.
+/// One fault and its effect on the client.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Round {
-    /// Who had the address, and was hit.
+    /// Host that held the address and received the fault.
     pub(super) active: String,
-    /// Whether it also led the cluster; unknown if status did not say.
+    /// Whether that host was also the leader; `None` if the status did not show a leader.
     pub(super) leader: Option<bool>,
-    /// Who answers afterwards.
+    /// Host that replies after the fault.
     pub(super) after: Option<String>,
-    /// The longest silence.
+    /// Longest gap between replies.
     pub(super) outage_ms: f64,
-    /// From the fault to the first answer of another host.
+    /// Time from the fault to the first reply from another host.
     pub(super) takeover_ms: Option<f64>,
-    /// From the fault to the end of fencing, as the power switch knows it.
+    /// Time from the fault to the completion of fencing, as logged by the power switch.
     pub(super) fenced_ms: Option<f64>,
-    /// How often two hosts were heard at once.
+    /// Number of times that two hosts replied at once.
     pub(super) heard_twice: usize,
-    /// How long two hosts had the address at once, by the kernels' own record.
+    /// Time for which two hosts held the address at once, according to their kernels.
     pub(super) held_twice_ms: f64,
 }
 
@@ -38,7 +38,7 @@ pub(super) struct Summary {
     pub(super) idle: Vec<Idle>,
 }
 
-/// What a daemon costs when nothing happens.
+/// Resource usage of an idle daemon.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Idle {
     pub(super) host: String,
@@ -46,7 +46,7 @@ pub(super) struct Idle {
     pub(super) cpu_percent: f64,
 }
 
-/// Smallest, middle and largest value.
+/// Minimum, median and maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub(super) struct Spread {
     pub(super) min: f64,
@@ -88,7 +88,7 @@ pub(super) struct Moment {
     pub(super) what: String,
 }
 
-/// Moments in order, with times in milliseconds relative to the fault.
+/// Formats events in order, with times in milliseconds relative to the fault.
 pub(super) fn timeline(mut moments: Vec<Moment>, fault_us: u64) -> String {
     moments.sort_by_key(|m| m.at_us);
     let mut text = String::new();
@@ -99,7 +99,8 @@ pub(super) fn timeline(mut moments: Vec<Moment>, fault_us: u64) -> String {
     text
 }
 
-/// A line of a daemon's log: microseconds since 1970, and the rest without colours and time.
+/// Parses a daemon log line into Unix time in microseconds and the remaining text without colour
+/// codes.
 pub(super) fn log_line(line: &str) -> Option<(i64, String)> {
     let plain = without_colours(line);
     let (stamp, rest) = plain.trim_start().split_once(char::is_whitespace)?;
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn timelines_count_from_the_fault() {
+    fn timeline_is_relative_to_the_fault() {
         let moment = |at_us, who: &str, what: &str| Moment {
             at_us,
             who: who.into(),
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn log_lines_lose_colour_and_time() {
+    fn log_line_strips_colour_and_timestamp() {
         let line = "\u{1b}[2m2026-11-21T02:00:00.5Z\u{1b}[0m \u{1b}[32m INFO\u{1b}[0m fencer: host1 is gone";
         let (at_us, text) = log_line(line).unwrap();
         assert_eq!(at_us % 1_000_000, 500_000);

@@ -1,5 +1,6 @@
-//! A rough cable: what goes to a host passes through this process, where it is lost, late, doubled, or waits at a narrow
-//! place. It needs `/dev/net/tun` and nothing else of the kernel, whether or not that has a `netem`.
+//! Network impairment in user space: frames to a host pass through this process, which drops,
+//! delays, duplicates or rate-limits them. It needs only `/dev/net/tun`, so it works on kernels
+//! without `netem`.
 //!
 //! ```text
 //! switch --- HOST.in (tap) --- us --- HOST.out (tap) --- bridge HOST.br --- HOST (cable to the host)
@@ -19,38 +20,38 @@ use tokio_tun::Tun;
 use super::wires::Wires;
 use crate::clock;
 
-/// What a cable does to the frames towards its host. Shown in the words of `tc qdisc`.
+/// An impairment of the frames sent to a host. Displayed in `tc qdisc` syntax.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rough {
-    /// So many percent are lost.
+    /// Drops a percentage of the frames.
     Lost {
         /// 0 to 100.
         percent: u64,
     },
-    /// They come late, and those that don't overtake the others.
+    /// Delays frames. Undelayed frames overtake the others.
     Late {
-        /// By so many milliseconds ...
+        /// Mean delay in milliseconds.
         ms: u64,
-        /// ... more or less.
+        /// Maximum deviation from the mean, in milliseconds.
         spread_ms: u64,
-        /// So many percent are not late.
+        /// Percentage of frames that are not delayed.
         ahead_percent: u64,
     },
-    /// So many percent come twice.
+    /// Duplicates a percentage of the frames.
     Twice {
         /// 0 to 100.
         percent: u64,
     },
-    /// So much is carried; what would wait for more than 0.4 s is lost.
+    /// Limits the bandwidth. Frames that would be queued for more than 0.4 s are dropped.
     Narrow {
-        /// Kilobits in a second, at least 1.
+        /// Rate in kbit/s, at least 1.
         kbit: u64,
     },
 }
 
-/// What waits at a narrow place, at most.
+/// Maximum queueing delay under a rate limit.
 const PATIENCE_US: u64 = 400_000;
-/// What a narrow place lets pass at once after a rest, in bits.
+/// Burst size of the rate limit, in bits.
 const BURST_BITS: u64 = 16_384 * 8;
 
 impl fmt::Display for Rough {
@@ -71,11 +72,11 @@ impl fmt::Display for Rough {
     }
 }
 
-/// Decides about one frame after the other.
+/// Applies an impairment to each frame in turn.
 struct Fate {
     how: Rough,
     dice: StdRng,
-    /// When the narrow place has let pass all that came so far.
+    /// Time at which the rate limiter's queue will be empty.
     free_us: u64,
 }
 
@@ -88,7 +89,7 @@ impl Fate {
         }
     }
 
-    /// When a frame that comes now arrives: never, once, or twice.
+    /// Returns the delivery times (none, one or two) of a frame received now.
     fn of(&mut self, now_us: u64, bytes: usize) -> [Option<u64>; 2] {
         let drawn = self.dice.random_range(0..100);
         match self.how {
@@ -114,13 +115,13 @@ impl Fate {
     }
 }
 
-/// A rough cable that is in place.
+/// An installed impairment.
 pub(super) struct Laid {
     carrier: JoinHandle<()>,
 }
 
 impl Laid {
-    /// Puts it between the switch `lan` and the cable of a host.
+    /// Inserts the impairment between the bridge `lan` and a host's link.
     pub(super) async fn lay(lan: &str, host: &str, how: Rough, seed: u64) -> io::Result<Self> {
         let wires = Wires::connect()?;
         let [into, out, bridge] = ["in", "out", "br"].map(|end| format!("{host}.{end}"));
@@ -139,14 +140,14 @@ impl Laid {
         Ok(Self { carrier })
     }
 
-    /// Takes it away; the host's cable, if there is one, leads to the switch again.
+    /// Removes the impairment and reattaches the host's link, if it still exists, to the bridge.
     pub(super) async fn take_away(self, lan: &str, host: &str) -> io::Result<()> {
         self.carrier.abort();
-        // Its devices end with it.
+        // The tap devices are removed when the task ends.
         drop(self.carrier.await);
         let wires = Wires::connect()?;
         match wires.lay_to(lan, host).await {
-            // It lost its power, and the cable went with its network.
+            // The host lost power, and the link was removed with its network namespace.
             Err(e) if e.kind() == io::ErrorKind::NotFound => {}
             done => done?,
         }
@@ -161,7 +162,7 @@ fn tap(name: &str) -> io::Result<Tun> {
     made.into_iter().next().ok_or_else(none)
 }
 
-/// A frame that waits: when it arrives, in which order it came, and what it is.
+/// A queued frame: delivery time, sequence number and contents.
 type Waiting = Reverse<(u64, u64, Vec<u8>)>;
 
 async fn carry(entry: Tun, exit: Tun, mut fate: Fate) {
@@ -173,7 +174,7 @@ async fn carry(entry: Tun, exit: Tun, mut fate: Fate) {
         while let Some(Reverse((at, _, frame))) = waiting.peek()
             && *at <= now
         {
-            // A device that is full or gone loses it, as a cable does.
+            // If the device is full or gone, the frame is lost, as on a real link.
             let _ = exit.send(frame).await;
             waiting.pop();
         }
@@ -200,7 +201,7 @@ async fn carry(entry: Tun, exit: Tun, mut fate: Fate) {
 mod tests {
     use super::*;
 
-    /// When the frames of one second, one each millisecond, arrive.
+    /// Sends one frame per millisecond for a second, and returns the send and delivery times.
     fn second(how: Rough, bytes: usize) -> Vec<(u64, u64)> {
         let mut fate = Fate::new(how, 7);
         let sent = (0..1000).map(|ms| 10_000_000 + ms * 1000);
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn so_many_are_lost_or_doubled() {
+    fn drops_and_duplicates_the_given_percentage() {
         let lost = 1000 - second(Rough::Lost { percent: 30 }, 100).len();
         assert!((250..350).contains(&lost), "{lost}");
         let twice = second(Rough::Twice { percent: 20 }, 100).len() - 1000;
@@ -220,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn late_ones_are_overtaken() {
+    fn delayed_frames_are_reordered() {
         let how = Rough::Late {
             ms: 50,
             spread_ms: 20,
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_narrow_place_carries_its_rate_and_loses_what_waits_too_long() {
+    fn rate_limit_caps_throughput_and_drops_on_queue_overflow() {
         // 1,000 frames of 1,000 bytes are 8 Mbit.
         let all = second(Rough::Narrow { kbit: 1000 }, 1000);
         let bits = all.len() as u64 * 8000;

@@ -1,4 +1,4 @@
-//! `systole demo`: build, break, measure, tell.
+//! `systole demo`: builds a cluster, injects a fault, and measures and reports the outage.
 
 use std::fs;
 use std::io::{self, IsTerminal, Write};
@@ -19,93 +19,95 @@ use super::report::{Idle, Moment, Round, Spread, Summary, log_line, timeline};
 use crate::clock;
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
-/// How long the new host must answer before a round ends.
+/// How long the new host must keep replying before a round ends.
 const STEADY_MS: u64 = 1500;
 
-/// Build a cluster of namespaces on this machine, break it, and measure what a client sees.
+/// Build a cluster of namespaces on this machine, inject a fault, and measure the outage that a
+/// client sees.
 #[derive(Debug, Parser)]
 #[command(
     name = "demo",
     after_help = "Examples:\n  systole demo\n  systole demo --fault cut --no-fencing\n  systole demo --victim leader --repeat 10\n  systole demo --repeat 10 --json\n  systole demo --disks /var/tmp --stall 2000 --busy-disk\n  systole demo --keep\n\nNothing leaves the demo's own namespaces, and all is gone when it ends. It needs root or user namespaces."
 )]
 struct Args {
-    /// Cluster hosts; two are in two-node mode
+    /// Number of cluster hosts; 2 enables two-node mode
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(2..=9))]
     hosts: u8,
-    /// What runs on them
+    /// Example configuration to run
     #[arg(long, value_enum, default_value_t = Example::Vip)]
     example: Example,
-    /// What happens to the active host
+    /// Fault to inject on the active host
     #[arg(long, value_enum, default_value_t = Fault::Crash)]
     fault: Fault,
-    /// Which host is to be the active one: it is moved there first
+    /// Host to inject the fault on; the service is moved there first
     #[arg(long, value_enum, default_value_t = Victim::Any)]
     victim: Victim,
-    /// How often
+    /// Number of rounds
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     repeat: u32,
-    /// Print measurements as JSON; everything else goes to standard error
+    /// Print measurements as JSON; all other output goes to standard error
     #[arg(long)]
     json: bool,
-    /// Work without a fence device: takeover waits for the lost host's lease
+    /// Run without a fence device: takeover waits for the failed host's lease to expire
     #[arg(long)]
     no_fencing: bool,
-    /// Milliseconds that the power switch takes
+    /// Delay of the power switch, in milliseconds
     #[arg(long, default_value_t = 5, value_name = "MS")]
     fence_delay: u64,
-    /// Timing of the daemons: fast, normal or wan
+    /// Timing profile of the daemons: fast, normal or wan
     #[arg(long)]
     profile: Option<String>,
-    /// Afterwards, open a shell in the laboratory
+    /// Keep the lab running afterwards and open a shell in it
     #[arg(long)]
     keep: bool,
-    /// Keep the hosts' disks in this directory instead of in memory; for root each is a file system of its own
+    /// Store the hosts' disks in this directory instead of in memory; as root, each gets its own
+    /// file system
     #[arg(long, value_name = "DIR")]
     disks: Option<PathBuf>,
-    /// Let the disks of all other hosts stand still for so many milliseconds from the fault on
+    /// Stall the disks of all other hosts for this many milliseconds, starting at the fault
     #[arg(long, default_value_t = 0, value_name = "MS", requires = "disks")]
     stall: u64,
-    /// On each host's disk another program writes and syncs all the time
+    /// Run a process on each host that continuously writes to the disk and syncs
     #[arg(long, requires = "disks")]
     busy_disk: bool,
-    /// Measure memory and CPU of the idle daemons for so many seconds first
+    /// First measure memory and CPU usage of the idle daemons for this many seconds
     #[arg(long, default_value_t = 0, value_name = "SECONDS")]
     idle: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Example {
-    /// A virtual address alone
+    /// A virtual IP only
     Vip,
-    /// nginx and a virtual address
+    /// nginx and a virtual IP
     Web,
-    /// PostgreSQL on shared storage, and a virtual address
+    /// PostgreSQL on shared storage, and a virtual IP
     Postgres,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Fault {
-    /// Power cut: the cable is dead and all processes are killed
+    /// Power cut: the link goes down and all processes are killed
     Crash,
-    /// The cable is pulled; the host lives on
+    /// The network cable is unplugged; the host keeps running
     Cut,
-    /// SIGKILL to the daemon; it is started again after 100 ms, as our systemd unit says
+    /// SIGKILL to the daemon; it is restarted after 100 ms, as by the systemd unit
     KillDaemon,
-    /// SIGSTOP to the daemon for good
+    /// SIGSTOP to the daemon, without resuming it
     Freeze,
-    /// An administrator sends the host to standby
+    /// An administrator puts the host in standby
     Standby,
-    /// Power cut of all hosts, and all come back at once
+    /// All hosts lose power and then boot at the same time
     Cold,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Victim {
-    /// Whichever is active
+    /// The currently active host
     Any,
-    /// The one that leads the cluster
+    /// The cluster leader
     Leader,
-    /// One that follows
+    /// A follower
     Follower,
 }
 
@@ -160,7 +162,8 @@ pub(super) fn main(words: &[&str]) -> u8 {
     }
 }
 
-/// Where words for people go; measurements go to standard output.
+/// Progress output. Goes to standard error with `--json`, which reserves standard output for
+/// measurements.
 struct Voice {
     json: bool,
 }
@@ -175,7 +178,7 @@ impl Voice {
     }
 }
 
-/// Everything that a round needs.
+/// Context shared by all rounds.
 struct Show<'a> {
     args: &'a Args,
     lab: &'a Lab,
@@ -184,7 +187,8 @@ struct Show<'a> {
     voice: &'a Voice,
 }
 
-/// True if every round ended with somebody answering, and nobody ever twice.
+/// Runs the demo. Returns `true` if every round ended with a host replying and two hosts never held
+/// the address at once.
 fn demo(args: &Args) -> Result<bool, Failure> {
     let voice = Voice { json: args.json };
     super::service::check(args.example.name())?;
@@ -215,7 +219,7 @@ fn demo(args: &Args) -> Result<bool, Failure> {
     shown
 }
 
-/// The end of every daemon's log: where a failure is explained.
+/// Prints the tail of every daemon's log, to help diagnose a failure.
 fn tell_logs(lab: &Lab) -> io::Result<()> {
     for host in lab.names() {
         let log = fs::read_to_string(lab.log(&host, "daemon")).unwrap_or_default();
@@ -243,7 +247,7 @@ fn play(args: &Args, voice: &Voice, lab: &Lab, begun: u64) -> Result<bool, Failu
         cluster.anywhere(&["configure", "property", "stonith-enabled=false"])?;
     }
     if args.hosts == 2 {
-        // Refused without fencing, with the reason.
+        // Without fencing this is rejected, and the error explains why.
         cluster.anywhere(&["cluster", "two-node", "on"])?;
         cluster.await_all_online(20_000)?;
     }
@@ -300,7 +304,7 @@ fn round(show: &Show<'_>) -> Result<Round, Failure> {
     let active = victim(show)?;
     super::service::before_fault(lab, show.args.example.name())?;
     let leader = cluster.leader(&active);
-    // Not in step with anybody's timers.
+    // Random delay, so that the fault is not in phase with any timer.
     thread::sleep(Duration::from_millis(300 + clock::boot_us() % 700));
     show.voice.say(&format!(
         "Fault: {} of {active}{}.",
@@ -341,7 +345,7 @@ fn round(show: &Show<'_>) -> Result<Round, Failure> {
     }
     let end_us = clock::boot_us();
     let record = prober.record();
-    // A steady second before the fault shows what silence is normal here.
+    // Include the steady period just before the fault, which shows the normal gap between replies.
     let silence = record.silence(fault_us - 100_000, end_us);
     let takeover = record.taken_over(fault_us, &active).filter(|_| moved);
     let fenced = lab
@@ -380,7 +384,7 @@ fn round(show: &Show<'_>) -> Result<Round, Failure> {
     Ok(round)
 }
 
-/// The active host of this round, after a move if another one was asked for.
+/// Returns the active host for this round, first moving the service if `--victim` requires it.
 fn victim(show: &Show<'_>) -> Result<String, Failure> {
     let active = show.prober.await_answer(30_000)?;
     let leader = show.cluster.leader(&active);
@@ -429,7 +433,7 @@ fn inject(show: &Show<'_>, active: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// All hosts on, plugged in, running and online again.
+/// Returns all hosts to the powered-on, connected and online state.
 fn restore(show: &Show<'_>) -> Result<(), Failure> {
     for host in show.lab.names() {
         show.lab.disk_goes_on(&host);
@@ -453,7 +457,7 @@ fn restore(show: &Show<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What everybody did, from the switch, the kernels, the client and the daemons' logs.
+/// Collects timeline events from the power switch, the kernels, the client and the daemon logs.
 fn moments(
     show: &Show<'_>,
     round: &Round,
@@ -520,7 +524,7 @@ fn moments(
     all
 }
 
-/// Proportional memory and CPU of each daemon.
+/// Measures the memory (PSS) and CPU usage of each daemon.
 fn idle(show: &Show<'_>) -> Result<Vec<Idle>, Failure> {
     let ticks = |host: &str, pid: i32| -> Result<u64, Failure> {
         let stat = show
@@ -624,7 +628,7 @@ fn tell_summary(voice: &Voice, summary: &Summary) -> io::Result<()> {
     Ok(())
 }
 
-/// A shell in the laboratory, or a long wait when nobody sits at a terminal.
+/// Opens a shell in the lab, or waits indefinitely if there is no terminal.
 fn keep(show: &Show<'_>) -> Result<(), Failure> {
     let lab = show.lab;
     let host = lab

@@ -1,5 +1,5 @@
-//! The real services of the examples: nginx and PostgreSQL, prepared so that they run in namespaces as root or as an
-//! ordinary user, and asked by the client before and after the fault.
+//! The real services of the examples, nginx and PostgreSQL. They are set up to run in namespaces as
+//! root or as an ordinary user, and the client queries them before and after the fault.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -16,29 +16,29 @@ use crate::clock::Mono;
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// A service is missing, or does not serve.
+/// A service is not installed or does not work.
 #[derive(Debug, thiserror::Error)]
 pub enum ServiceError {
-    /// Not on this machine.
+    /// A required program is not installed.
     #[error("failed to find {what}: install it ({how}), or choose another --example")]
     Missing {
-        /// Which program.
+        /// Name of the program.
         what: &'static str,
-        /// The cure.
+        /// Command that installs it.
         how: &'static str,
     },
-    /// The laboratory broke.
+    /// The lab itself failed.
     #[error(transparent)]
     Lab(#[from] LabError),
-    /// Preparing it failed.
+    /// Setting up the service failed.
     #[error("failed to prepare the example: {0}")]
     Prepare(#[from] io::Error),
-    /// The client got a wrong answer.
+    /// The client got an error or an incorrect response.
     #[error("failed to use the service through {VIP}: {0}")]
     Wrong(String),
 }
 
-/// Whether this machine has what an example needs.
+/// Checks that the programs an example needs are installed.
 pub fn check(example: &str) -> Result<(), ServiceError> {
     match example {
         "web" if !Path::new("/usr/sbin/nginx").exists() => Err(ServiceError::Missing {
@@ -55,7 +55,7 @@ pub fn check(example: &str) -> Result<(), ServiceError> {
     }
 }
 
-/// Files that the example needs, on storage that all hosts share.
+/// Creates the files that the example needs, on storage shared by all hosts.
 pub fn prepare(lab: &Lab, example: &str) -> Result<(), ServiceError> {
     match example {
         "web" => prepare_web(lab)?,
@@ -88,7 +88,7 @@ fn prepare_web(lab: &Lab) -> io::Result<()> {
     fs::write(lab.dir().join("nginx.conf"), conf)
 }
 
-/// What the client does before the fault: it commits rows.
+/// Client activity before the fault: fetches the page or commits rows.
 pub fn before_fault(lab: &Lab, example: &str) -> Result<(), ServiceError> {
     match example {
         "web" => fetch(lab).map(drop),
@@ -109,7 +109,7 @@ pub fn before_fault(lab: &Lab, example: &str) -> Result<(), ServiceError> {
     }
 }
 
-/// What the client sees after the fault.
+/// Verifies the service from the client after the fault.
 pub fn after_fault(lab: &Lab, example: &str) -> Result<Option<String>, ServiceError> {
     match example {
         "web" => fetch(lab).map(|text| Some(format!("The client fetched: {}", text.trim()))),
@@ -139,7 +139,7 @@ fn committed(lab: &Lab) -> u64 {
     text.trim().parse().unwrap_or(0)
 }
 
-/// One statement from the client through the virtual address, tried until the server is there.
+/// Runs one SQL statement from the client through the virtual IP, retrying until the server is up.
 fn sql(lab: &Lab, statement: &str) -> Result<String, ServiceError> {
     let psql = postgres_bin("psql").unwrap_or_else(|| PathBuf::from("psql"));
     let psql = psql.to_string_lossy();
@@ -153,7 +153,8 @@ fn sql(lab: &Lab, statement: &str) -> Result<String, ServiceError> {
         statement,
         &address,
     ];
-    // Reading and creating may be repeated; a lost answer to an insert is an unknown outcome, so inserts are not.
+    // Reads and table creation are idempotent. An insert without a response has an unknown outcome,
+    // so it is not retried.
     let again = !statement.starts_with("insert");
     let until = Mono::now().plus(20_000);
     loop {
@@ -184,7 +185,7 @@ fn fetch(lab: &Lab) -> Result<String, ServiceError> {
     }
 }
 
-/// `lab-fetch ADDRESS`: the body of the first page.
+/// Entry point of `lab-fetch ADDRESS`, which prints the body of the index page.
 pub(super) fn fetch_main(args: &[&str]) -> u8 {
     let fetched = || -> io::Result<String> {
         let address = args.first().copied().unwrap_or_default();
@@ -210,8 +211,9 @@ pub(super) fn fetch_main(args: &[&str]) -> u8 {
     }
 }
 
-/// `lab-database DIR`: becomes a PostgreSQL server on the data in DIR, which is made when it is not there. The server
-/// refuses to be root, so it gets a user namespace in which it isn't.
+/// Entry point of `lab-database DIR`, which execs a PostgreSQL server on the data in DIR,
+/// initializing it if needed. PostgreSQL refuses to run as root, so it runs in a user namespace
+/// under another UID.
 pub(super) fn database_main(args: &[&str]) -> u8 {
     let Some(dir) = args.first() else { return 64 };
     let e = match become_database(Path::new(dir)) {
@@ -252,7 +254,8 @@ fn become_database(dir: &Path) -> io::Result<std::convert::Infallible> {
             "host all all 10.77.0.0/24 trust\nlocal all all trust\n",
         )?;
     }
-    // Who is fenced can't clean up; who starts here was told by the cluster that nobody else runs it.
+    // A fenced host cannot remove its PID file, and the cluster guarantees that no other instance
+    // is running.
     drop(fs::remove_file(dir.join("postmaster.pid")));
     #[expect(clippy::disallowed_methods, reason = "this process becomes the server")]
     let mut server = Command::new(postgres);
@@ -271,7 +274,7 @@ fn become_database(dir: &Path) -> io::Result<std::convert::Infallible> {
     Err(server.exec())
 }
 
-/// The id of a user that this machine knows and that isn't root.
+/// Returns the UID of an existing non-root user.
 fn somebody() -> u32 {
     let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
     let id_of = |wanted: &str| {
@@ -287,7 +290,7 @@ fn somebody() -> u32 {
         .unwrap_or(65534)
 }
 
-/// The newest installed program of PostgreSQL.
+/// Returns the path of a program from the newest installed PostgreSQL version.
 fn postgres_bin(name: &str) -> Option<PathBuf> {
     let mut versions: Vec<(u32, PathBuf)> = fs::read_dir("/usr/lib/postgresql")
         .ok()?

@@ -1,4 +1,5 @@
-//! The network: a bridge as switch, in the laboratory's own namespace, and a cable (veth pair) to each host.
+//! The lab network: a bridge in the lab's namespace acts as the switch, with a veth pair as the
+//! cable to each host.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -30,7 +31,8 @@ impl Wires {
         )
     }
 
-    /// A cable from `port` at the bridge into the network namespace of process `pid`, where it ends as `inner`.
+    /// Creates a veth pair from `port` on the bridge to the interface `inner` in the network
+    /// namespace of process `pid`.
     pub(super) async fn cable(
         &self,
         bridge: &str,
@@ -39,7 +41,8 @@ impl Wires {
         mac: [u8; 6],
         pid: i32,
     ) -> io::Result<()> {
-        // The kernel tears a dead host's namespace down in its own time, perhaps between the look and the removal.
+        // The kernel destroys a dead host's namespace asynchronously, possibly between the lookup
+        // and the removal.
         if let Ok(old) = self.index(port).await {
             let removed = self.handle.link().del(old).execute().await;
             if self.index(port).await.is_ok() {
@@ -66,13 +69,14 @@ impl Wires {
         self.plug_into(bridge, port).await
     }
 
-    /// Plugs a link into a bridge, out of the one where it is.
+    /// Attaches a link to a bridge, detaching it from its current one, and brings it up.
     pub(super) async fn plug_into(&self, bridge: &str, port: &str) -> io::Result<()> {
         self.lay_to(bridge, port).await?;
         self.plug(port, true).await
     }
 
-    /// The same for a cable that stays pulled if it is: the kernel of a host without power lives on for a while.
+    /// Attaches a link to a bridge without bringing it up, because a powered-off host's network
+    /// stack lingers for a while.
     pub(super) async fn lay_to(&self, bridge: &str, port: &str) -> io::Result<()> {
         let bridge = self.index(bridge).await?;
         let near = LinkUnspec::new_with_index(self.index(port).await?).controller(bridge);
@@ -83,7 +87,7 @@ impl Wires {
         )
     }
 
-    /// Takes a link away.
+    /// Deletes a link.
     pub(super) async fn remove(&self, link: &str) -> io::Result<()> {
         let index = self.index(link).await?;
         told(
@@ -93,7 +97,7 @@ impl Wires {
         )
     }
 
-    /// Pulls the plug at the switch, or puts it back.
+    /// Sets a bridge port up or down.
     pub(super) async fn plug(&self, port: &str, up: bool) -> io::Result<()> {
         let link = LinkUnspec::new_with_index(self.index(port).await?);
         let link = if up { link.up() } else { link.down() };
@@ -104,7 +108,7 @@ impl Wires {
         )
     }
 
-    /// An address and the link up; waits until the far end is there.
+    /// Waits for the link to appear, brings it up and adds an address.
     pub(super) async fn address(&self, link: &str, ip: Ipv4Addr, prefix: u8) -> io::Result<()> {
         let mut index = self.index(link).await;
         for _ in 0..200 {
@@ -132,7 +136,7 @@ impl Wires {
             .match_name(name.to_owned())
             .execute();
         let link: Option<LinkMessage> = links.try_next().await.map_err(|e| match e {
-            // The kernel takes the cable of a dead host away in its own time.
+            // The kernel removes a dead host's link asynchronously.
             rtnetlink::Error::NetlinkError(no) if no.raw_code() == -nix::libc::ENODEV => {
                 io::Error::new(io::ErrorKind::NotFound, format!("no link {name}"))
             }

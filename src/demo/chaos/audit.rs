@@ -1,4 +1,5 @@
-//! What must be so once all faults are over, and what must never have been.
+//! Chaos test audits: convergence after all faults are healed, and safety invariants that must
+//! always hold.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,21 +13,21 @@ use super::{Chaos, Failure, VIP};
 use crate::clock::{self, Mono};
 use crate::xml::{Limits, parse};
 
-/// The cluster has to settle within this time.
+/// Time limit for the cluster to settle.
 const SETTLED_MS: u64 = 120_000;
 
-/// Whether the counter runs, by its file `$1`, as a shell sees it; then `$pid` is its process. The file outlives a power
-/// cut, and by then its number may be another process's.
+/// Shell test for whether the counter with PID file `$1` is running; sets `$pid`. It also compares
+/// the start time, because the file survives a power cut and the PID may have been reused.
 pub(super) const IT_COUNTS: &str = "read -r pid since < \"$1\" && read -r line < \"/proc/$pid/stat\" && set -- ${line##*) } && [ \"${20}\" = \"$since\" ]";
 
-/// What earlier audits saw.
+/// State carried over from earlier audits.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
-    /// How far each daemon's log was read.
+    /// Read offset in each daemon's log.
     logs: BTreeMap<String, usize>,
 }
 
-/// What a daemon takes.
+/// Resource usage of a daemon.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Sample {
     rss_kib: u64,
@@ -46,7 +47,7 @@ impl fmt::Display for Sample {
 }
 
 impl Sample {
-    /// From the number of a process's open files and its `/proc/PID/status`.
+    /// Parses a process's open file count followed by its `/proc/PID/status`.
     pub(super) fn read(text: &str) -> Option<Self> {
         let number = |name: &str| {
             let line = text.lines().find_map(|line| line.strip_prefix(name))?;
@@ -61,7 +62,8 @@ impl Sample {
 }
 
 impl Chaos<'_> {
-    /// Waits until all is as it should be; what is not so in the end, or should never have been.
+    /// Waits for the cluster to settle. Returns a safety violation, or the condition still unmet at
+    /// the timeout.
     pub(super) fn audit(&mut self, since: Mono) -> Result<Option<String>, Failure> {
         if let Some(never) = self.never() {
             return Ok(Some(never));
@@ -78,7 +80,7 @@ impl Chaos<'_> {
         }
     }
 
-    /// What no fault excuses.
+    /// Checks the safety invariants, which must hold under any fault.
     fn never(&mut self) -> Option<String> {
         let twice = self.lab.held_twice(VIP).into_iter();
         if let Some(twice) = twice.max_by_key(|twice| twice.for_us / 1000)
@@ -106,7 +108,7 @@ impl Chaos<'_> {
         None
     }
 
-    /// The first thing that is not so.
+    /// Returns the first unmet convergence condition.
     fn settled(&self) -> Option<String> {
         let names = self.lab.names();
         for host in &names {
@@ -143,7 +145,8 @@ impl Chaos<'_> {
         self.counted(&cib)
     }
 
-    /// Where resources are, as the kernels, processes and files know it, and whether status says the same.
+    /// Checks the actual resource placement (from kernels, processes and files) and compares it
+    /// with the status.
     fn not_placed(&self, names: &[String]) -> Option<String> {
         let holds = |host: &&String| {
             let held = self.lab.held(host, VIP);
@@ -194,7 +197,7 @@ impl Chaos<'_> {
         (promoted.len() != 1).then(|| format!("db is promoted on {promoted:?}"))
     }
 
-    /// Where the agent keeps the number of its process.
+    /// Returns the path of the counter agent's PID file.
     pub(super) fn counter(&self, host: &str) -> String {
         let file = self
             .lab
@@ -203,7 +206,7 @@ impl Chaos<'_> {
         file.to_string_lossy().into_owned()
     }
 
-    /// No acknowledged write is lost, and none counts twice.
+    /// Checks that no acknowledged write was lost or applied twice.
     fn counted(&self, cib: &str) -> Option<String> {
         let (acknowledged, in_doubt) = self.client.counts();
         let root = parse(cib, &Limits::default()).ok()?;
@@ -217,7 +220,7 @@ impl Chaos<'_> {
         })
     }
 
-    /// A tool's output; none if it failed.
+    /// Runs a tool and returns its output, or `None` if it failed.
     fn tool(&self, host: &str, name: &str, words: &[&str]) -> Option<String> {
         let program = self.lab.disk(host).join("tools").join(name);
         let program = program.to_string_lossy();
@@ -228,7 +231,7 @@ impl Chaos<'_> {
         (output.code == 0).then_some(output.out)
     }
 
-    /// What the daemons take now.
+    /// Samples the resource usage of the daemons.
     fn measure(&mut self) {
         for host in self.lab.names() {
             let Some(sample) = self.sample(&host) else {
@@ -252,7 +255,7 @@ impl Chaos<'_> {
     }
 }
 
-/// What a daemon must never say.
+/// Log fragments that indicate a bug.
 const BAD_NEWS: [&str; 4] = [
     "panicked at",
     "is active on 2 nodes",

@@ -1,5 +1,5 @@
-//! Who uses the cluster meanwhile: a client who counts in the CIB, and an operator who moves things and puts nodes into
-//! standby. What was acknowledged must be there in the end.
+//! Chaos test workload: a client increments a counter in the CIB, and an operator moves resources
+//! and puts nodes in standby. Every acknowledged write must be present at the end.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -11,10 +11,10 @@ use rand::{RngExt, SeedableRng};
 
 use super::super::cluster::{Cluster, ClusterError};
 
-/// Where it counts.
+/// Name of the cluster property that holds the counter.
 pub(super) const COUNT: &str = "chaos-count";
 
-/// Both of them.
+/// Workload generator that acts as both client and operator.
 pub(super) struct Client<'a> {
     cluster: &'a Cluster<'a>,
     dice: Mutex<StdRng>,
@@ -32,7 +32,7 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// The count begins.
+    /// Initializes the counter to zero.
     pub(super) fn begin(&self) -> Result<(), ClusterError> {
         let zero = format!("{COUNT}=0");
         self.cluster
@@ -40,7 +40,7 @@ impl<'a> Client<'a> {
             .map(drop)
     }
 
-    /// How many writes were acknowledged, and of how many nothing is known.
+    /// Returns the number of acknowledged writes and of writes with an unknown outcome.
     pub(super) fn counts(&self) -> (u64, u64) {
         (
             self.acknowledged.load(Ordering::Relaxed),
@@ -48,7 +48,7 @@ impl<'a> Client<'a> {
         )
     }
 
-    /// Works until told to stop, through any host that is on.
+    /// Sends requests through random powered-on hosts until `stop` is set.
     pub(super) fn work(&self, stop: &AtomicBool) {
         while !stop.load(Ordering::Relaxed) {
             let (host, what, target) = {
@@ -72,7 +72,7 @@ impl<'a> Client<'a> {
     }
 
     fn operate(&self, host: &str, words: &[&str]) {
-        // It may fail: the cluster is being broken.
+        // Failures are expected while faults are injected.
         let _ = self.cluster.crm(host, words);
     }
 
@@ -91,7 +91,7 @@ impl<'a> Client<'a> {
             "-X",
             &one,
         ];
-        // A host that dies meanwhile cannot say what became of it.
+        // If the host dies during the write, the outcome is unknown.
         let done = self
             .cluster
             .run(host, &argv)
@@ -104,7 +104,7 @@ impl<'a> Client<'a> {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The operator takes back what was done.
+    /// Reverts the operator's standby and move commands.
     pub(super) fn take_back(&self) -> Result<(), ClusterError> {
         for host in self.cluster.lab.names() {
             self.cluster.anywhere(&["node", "online", &host])?;

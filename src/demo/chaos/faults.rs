@@ -1,4 +1,4 @@
-//! What is broken, for how long, and how it is healed.
+//! Fault types, their durations, and how they are injected and healed.
 
 use std::io;
 
@@ -13,50 +13,50 @@ use super::audit::IT_COUNTS;
 use super::{Chaos, Failure};
 use crate::clock::Mono;
 
-/// A fault that a host, its daemon, its cable or its disk can have.
+/// A fault of a host or of its daemon, network link or disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Fault {
-    /// Power cut: the cable is dead and all processes are killed
+    /// Power cut: the link goes down and all processes are killed
     PowerOff,
-    /// All hosts lose their power at once
+    /// All hosts lose power at once
     Blackout,
     /// SIGKILL to the daemon
     KillDaemon,
     /// SIGSTOP to the daemon for 0.2 to 8 s
     Pause,
-    /// The cable is pulled
+    /// The network cable is unplugged
     Cut,
-    /// The host is heard, and hears nobody
+    /// One-way partition: the host can send but not receive
     Deaf,
-    /// Up to 30 % of the packets towards the host are lost
+    /// Up to 30 % of the packets to the host are dropped
     Loss,
-    /// Packets towards the host are late, and overtake each other
+    /// Packets to the host are delayed and reordered
     Delay,
-    /// Packets towards the host arrive twice
+    /// Packets to the host are duplicated
     Duplicate,
-    /// The cable carries only so much, and the rest waits or is lost
+    /// Link bandwidth is limited; excess packets are queued or dropped
     Slow,
     /// The disk is full
     DiskFull,
-    /// The daemon is killed, and the disk can only be read when it comes back
+    /// The daemon is killed and restarts with a read-only disk
     ReadOnly,
-    /// The disk stands still for 0.2 to 8 s, as for a snapshot
+    /// Disk I/O stalls for 0.2 to 8 s, as during a snapshot
     DiskStall,
-    /// The disks of all hosts stand still at once
+    /// Disk I/O stalls on all hosts at once
     StorageStall,
-    /// The disk works now and then only
+    /// Disk I/O stalls intermittently
     DiskSlow,
-    /// Another program writes to the disk and syncs all the time
+    /// Another process continuously writes to the disk and syncs
     DiskBusy,
-    /// The disk takes nothing any more; the host gets a new start
+    /// All disk writes fail; the host is then rebooted
     DiskError,
-    /// The wall clock jumps by up to a day, to and fro
+    /// The wall clock jumps forward or back by up to a day
     Clock,
     /// The service's process is killed
     FailResource,
 }
 
-/// All faults with what they are, for people.
+/// Formats all faults with their descriptions.
 pub(super) fn list() -> String {
     let one = |fault: &Fault| {
         let value = fault.to_possible_value()?;
@@ -76,7 +76,7 @@ impl Fault {
             .map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    /// What is broken on machines of one's own if nothing else is asked for: what needs no person to mend it.
+    /// Returns the default faults for real machines: those that need no manual recovery.
     pub(super) fn harmless() -> Vec<Self> {
         vec![
             Self::KillDaemon,
@@ -87,12 +87,12 @@ impl Fault {
         ]
     }
 
-    /// Whether machines of one's own can be broken like that.
+    /// Whether this fault can be injected on real machines.
     pub(super) fn is_for_machines(self) -> bool {
         !matches!(self, Self::Blackout | Self::ReadOnly | Self::Clock) && !self.needs_file_system()
     }
 
-    /// Whether only a disk that is more than a directory can have it.
+    /// Whether this fault needs a real file system rather than a plain directory.
     pub(super) fn needs_file_system(self) -> bool {
         matches!(
             self,
@@ -104,12 +104,12 @@ impl Fault {
         )
     }
 
-    /// Whether the disk takes nothing meanwhile, so that the daemon may end.
+    /// Whether this fault makes disk writes fail, in which case the daemon may exit.
     pub(super) fn spoils_disk(self) -> bool {
         matches!(self, Self::DiskFull | Self::ReadOnly | Self::DiskError)
     }
 
-    /// Programs that it takes on a machine.
+    /// Returns the programs that this fault requires on a real machine.
     pub(super) fn programs(self) -> &'static [&'static str] {
         match self {
             Self::Cut | Self::Deaf => &["nft", "setsid"],
@@ -120,7 +120,7 @@ impl Fault {
         }
     }
 
-    /// What it does to packets; `part` of 100.
+    /// Returns the network impairment for this fault, if any. `part` is the severity, out of 100.
     pub(super) fn rough(self, part: u64) -> Option<Rough> {
         Some(match self {
             Self::Loss => Rough::Lost {
@@ -141,7 +141,7 @@ impl Fault {
         })
     }
 
-    /// How often it is drawn, relative to the others.
+    /// Returns the relative probability of this fault.
     fn weight(self) -> u64 {
         match self {
             Self::Blackout => 1,
@@ -152,7 +152,7 @@ impl Fault {
 }
 
 impl Chaos<'_> {
-    /// Draws a fault and a host, and breaks it.
+    /// Injects a random fault on a random host.
     pub(super) fn break_something(&mut self, now: Mono) -> Result<(), Failure> {
         let fault = self.draw();
         let names = self.lab.names();
@@ -192,7 +192,7 @@ impl Chaos<'_> {
             }
             Fault::Loss | Fault::Delay | Fault::Duplicate | Fault::Slow => {
                 let seed = self.below(u64::MAX);
-                // It may lose its power, and with it its cable, at this very moment.
+                // The host may be losing power, and with it its link, at this moment.
                 if let Some(rough) = rough
                     && let Err(e) = self.lab.roughen(&host, rough, seed)
                 {
@@ -223,7 +223,7 @@ impl Chaos<'_> {
             Fault::FailResource => {
                 let script = format!("{IT_COUNTS} && kill -KILL \"$pid\"");
                 let file = self.counter(&host);
-                // Where it does not run, nothing happens.
+                // Has no effect on a host where the counter is not running.
                 let _ = self.cluster.run(&host, &["sh", "-c", &script, "sh", &file]);
             }
         }
@@ -249,7 +249,8 @@ impl Chaos<'_> {
         all[0]
     }
 
-    /// Those of the asked faults that this machine can make; tried on the client's cable.
+    /// Determines which of the requested faults this machine supports, by trying them on the
+    /// client's link.
     pub(super) fn try_out(&mut self) -> Result<(), Failure> {
         let lab = self.lab;
         let disks = self.args.disks.is_some();
@@ -283,7 +284,8 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    /// Ends a lasting fault. A host that lost its power meanwhile has a new cable and no processes.
+    /// Heals a lasting fault. A host that lost power in the meantime has a new link and no
+    /// processes.
     pub(super) fn heal(&mut self, fault: Fault, host: &str) -> Result<(), Failure> {
         match fault {
             Fault::DiskFull => self.free(host),
@@ -293,7 +295,7 @@ impl Chaos<'_> {
                     self.lab.disk_goes_on(&host);
                 }
             }
-            // What is mounted at the next start can be written to.
+            // The disk is mounted writable again at the next boot.
             Fault::ReadOnly if !self.lab.is_on(host) && self.args.disks.is_some() => {}
             Fault::ReadOnly => self.seal(host, false)?,
             Fault::Clock => std::fs::remove_file(self.cluster.clock(host))?,
@@ -324,8 +326,8 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    /// Makes a host's disk one that can only be read, or the end of that. It is refused as long as a process that still
-    /// ends has a file open.
+    /// Remounts a host's disk read-only or read-write. The remount fails while an exiting process
+    /// still has a file open.
     fn seal(&self, host: &str, sealed: bool) -> Result<(), Failure> {
         let disk = self.lab.disk(host);
         let only = if sealed {
@@ -345,7 +347,8 @@ impl Chaos<'_> {
         ))?)
     }
 
-    /// Stops disks once, or again and again for `for_ms`. One that lost its power at this very moment has nothing to stop.
+    /// Stalls disks once, or repeatedly for `for_ms`. A host that has just lost power has no disk
+    /// to stall.
     fn stop_disks(&self, hosts: &[String], stop_ms: u64, for_ms: u64) -> Result<(), Failure> {
         let how = Stutter {
             stop_ms,
@@ -360,7 +363,8 @@ impl Chaos<'_> {
         }
     }
 
-    /// A disk that was filled while its host was on is freed when it is on again.
+    /// Removes the filler file. A disk that was filled while its host was on is freed once the host
+    /// is on again.
     pub(super) fn free(&self, host: &str) {
         let _ = std::fs::remove_file(self.lab.disk(host).join(FILLER));
     }
@@ -368,7 +372,8 @@ impl Chaos<'_> {
     fn fill(&self, host: &str) -> io::Result<()> {
         let mut file = std::fs::File::create(self.lab.disk(host).join(FILLER))?;
         let block = vec![0; 64 << 10];
-        // Ends with "no space left on device", or when there can't be so much space: the disk went with its host.
+        // Stop at ENOSPC, or after more data than the disk can hold, which means it was unmounted
+        // when its host lost power.
         let mut blocks = 0..8192;
         while blocks.next().is_some() && io::Write::write_all(&mut file, &block).is_ok() {}
         Ok(())

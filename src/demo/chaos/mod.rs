@@ -1,13 +1,16 @@
-//! `systole lab chaos`: a cluster in the laboratory, faults one after another and on top of each other, and audits.
-//! Enters: the options of the command: how long, which seed.
-//! Leaves: a report of what was done to the cluster, what a client counted, and what the audits found.
-//! May touch: what the laboratory may: namespaces, links and processes that it made, and its own folder; with `--on` the machines it names.
+//! `systole lab chaos`: injects sequential and overlapping faults into a test cluster and audits
+//! it.
+//!
+//! Inputs: the command options, such as duration and seed.
+//! Outputs: a report of the injected faults, the client's writes and the audit findings.
+//! Side effects: those of the lab (the namespaces, links and processes that it created, and its
+//! directory); with `--on`, the named machines.
 //!
 //! ```text
-//! round:   faults, an operator, a client who counts  ->  all is healed  ->  the cluster settles  ->  audits
+//! round:   faults, operator commands, client writes -> heal all -> the cluster settles -> audits
 //! ```
 //!
-//! One seed draws one sequence of faults; what comes of it depends on the machine's timing.
+//! The seed determines the sequence of faults. Their outcome depends on the machine's timing.
 
 mod audit;
 mod client;
@@ -39,12 +42,13 @@ use super::lab::{Job, Lab, Plan};
 use crate::clock::Mono;
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
-/// Size of each host's disk, so that it can be filled.
+/// Size of each host's disk, small enough to fill.
 const DISK: &str = "size=192m";
-/// Between two looks at what is due.
+/// Polling interval of the main loop.
 const TICK: Duration = Duration::from_millis(25);
 
-/// Break a cluster of namespaces on this machine again and again, and audit it in between.
+/// Repeatedly inject faults into a cluster of namespaces on this machine, and audit it between
+/// rounds.
 #[derive(Debug, Parser)]
 #[command(
     name = "chaos",
@@ -54,55 +58,56 @@ What lasts is ended by each machine itself, fewer than half are broken at once, 
 A power cut is `b` in /proc/sysrq-trigger: the machine has to start again by itself, and its daemon with it.\n\nThe laboratory needs root or user namespaces, iproute2, and /dev/net/tun for lost and late packets."
 )]
 struct Args {
-    /// How long
+    /// Test duration in minutes
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     minutes: u64,
-    /// Which sequence of faults
+    /// Random seed for the fault sequence
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Cluster hosts
+    /// Number of cluster hosts
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=15))]
     hosts: u8,
-    /// Work without a fence device
+    /// Run without a fence device
     #[arg(long)]
     no_fencing: bool,
-    /// Timing of the daemons: fast, normal or wan
+    /// Timing profile of the daemons: fast, normal or wan
     #[arg(long)]
     profile: Option<String>,
-    /// Break these machines, members of a cluster that exists, instead of a laboratory
+    /// Inject faults into these members of an existing cluster instead of a lab cluster
     #[arg(long, value_delimiter = ',', value_name = "HOST", conflicts_with_all = ["hosts", "no_fencing", "profile"])]
     on: Vec<String>,
-    /// How a shell on a machine is reached; {} is its name
+    /// Command that opens a shell on a machine; {} is replaced by the host name
     #[arg(
         long,
         value_name = "COMMAND",
         default_value = "ssh -o BatchMode=yes -o ConnectTimeout=5 root@{}"
     )]
     reach: String,
-    /// Do not ask before machines are broken
+    /// Do not ask for confirmation before injecting faults into real machines
     #[arg(long, requires = "on")]
     yes: bool,
-    /// Give each host a file system of its own, kept in this directory, and break these, too
+    /// Give each host its own file system, stored in this directory, and inject file system faults
+    /// too
     #[arg(long, value_name = "DIR", conflicts_with = "on")]
     disks: Option<PathBuf>,
-    /// Only these faults
+    /// Inject only these faults
     #[arg(long, value_enum, value_delimiter = ',', value_name = "FAULT")]
     only: Vec<Fault>,
-    /// Seconds of faults between two audits
+    /// Seconds of fault injection between audits
     #[arg(long, default_value_t = 40, value_name = "SECONDS")]
     round: u64,
-    /// Stop after so many rounds
+    /// Stop after this many rounds
     #[arg(long, value_name = "N")]
     rounds: Option<u32>,
-    /// Print the result as JSON; everything else goes to standard error
+    /// Print the result as JSON; all other output goes to standard error
     #[arg(long)]
     json: bool,
-    /// Name the faults
+    /// List the available faults
     #[arg(long)]
     list: bool,
 }
 
-/// What came of it.
+/// Result of a chaos test.
 #[derive(Debug, Default, Serialize)]
 struct Report {
     seed: u64,
@@ -111,27 +116,27 @@ struct Report {
     seconds: u64,
     rounds: u32,
     faults: BTreeMap<String, u32>,
-    /// What this machine cannot do.
+    /// Faults skipped because this machine does not support them.
     left_out: Vec<String>,
     fenced: usize,
-    /// Times that a guard ended a daemon that did not stop its resources in time.
+    /// Number of times a guard killed a daemon that did not stop its resources in time.
     guard_acted: u32,
     writes_acknowledged: u64,
     writes_in_doubt: u64,
     /// The longest time from the end of a round's faults to a settled cluster.
     slowest_settling_ms: u64,
-    /// Each daemon's size after the first round and after the last one.
+    /// Each daemon's resource usage after the first and after the last round.
     sizes: BTreeMap<String, (Sample, Sample)>,
     violations: Vec<String>,
 }
 
 impl Report {
-    /// Nothing was found yet, and there are rounds to come.
+    /// Whether to run another round: no violation so far, and the round limit is not reached.
     fn goes_on(&self, rounds: Option<u32>) -> bool {
         self.violations.is_empty() && rounds.is_none_or(|rounds| self.rounds < rounds)
     }
 
-    /// Prints it; whether nothing was violated.
+    /// Prints the report. Returns `true` if there were no violations.
     fn tell(&self, json: bool) -> Result<bool, Failure> {
         if json {
             writeln!(io::stdout(), "{}", serde_json::to_string_pretty(self)?)?;
@@ -164,7 +169,7 @@ impl Report {
     }
 }
 
-/// The part of the laboratory that breaks things for long. Returns the exit status.
+/// Entry point of `systole lab chaos`. Returns the exit status.
 pub(super) fn main(words: &[&str]) -> u8 {
     let args = match Args::try_parse_from(std::iter::once(&"systole lab chaos").chain(words)) {
         Ok(args) => args,
@@ -258,7 +263,7 @@ fn chaos(args: &Args) -> Result<bool, Failure> {
     chaos.tell()
 }
 
-/// One line of the course of things, with its time.
+/// Prints a timestamped progress line.
 fn say(json: bool, begun: Mono, text: &str) -> io::Result<()> {
     let at_s = Mono::now().since(begun) as f64 / 1000.0;
     let line = format!("{at_s:9.3}  {text}");
@@ -276,19 +281,19 @@ struct Chaos<'a> {
     client: &'a Client<'a>,
     dice: StdRng,
     begun: Mono,
-    /// Hosts without power, and when that was seen.
+    /// Powered-off hosts, with the time each was first seen off.
     off_since: BTreeMap<String, Mono>,
-    /// Daemons that ended, and when that was seen.
+    /// Hosts whose daemon exited, with the time that was first seen.
     gone_since: BTreeMap<String, Mono>,
-    /// When each host's disk was last seen to take nothing.
+    /// Last time each host's disk was seen to reject writes.
     disk_spoilt_at: BTreeMap<String, Mono>,
-    /// Daemons that we killed.
+    /// Hosts whose daemon the test killed.
     on_purpose: BTreeSet<String>,
-    /// Faults that this machine can make.
+    /// Faults that this machine supports.
     possible: Vec<Fault>,
-    /// What is to be healed, and when.
+    /// Active faults, with the time at which each is healed.
     lasting: Vec<(Mono, Fault, String)>,
-    /// Programs that use the disks of hosts.
+    /// Background writers on the hosts' disks.
     writers: BTreeMap<String, Job>,
     seen: Seen,
     report: Report,
@@ -352,7 +357,7 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    /// Everything is healed, and then the cluster has to be as if nothing had been.
+    /// Heals all faults, waits for the cluster to recover fully, and audits it.
     fn settle(&mut self) -> Result<(), Failure> {
         let since = Mono::now();
         for (_, fault, host) in std::mem::take(&mut self.lasting) {
@@ -379,13 +384,14 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    /// On, and its daemon was started.
+    /// Whether the host is powered on and its daemon is running.
     fn is_well(&self, host: &str) -> bool {
         let daemon = self.cluster.daemon(host);
         self.lab.is_on(host) && daemon.is_some_and(|daemon| self.lab.runs(&daemon))
     }
 
-    /// What an administrator and systemd would do: hosts are switched on again, daemons are started again.
+    /// Heals due faults and acts as administrator and systemd: powers hosts on and restarts
+    /// daemons.
     fn look_after(&mut self, now: Mono) -> Result<(), Failure> {
         for host in self.lab.names() {
             if self.disk_takes_nothing(&host) {
@@ -418,7 +424,7 @@ impl Chaos<'_> {
                     self.explain_death(now, &host)?;
                 }
                 let since = *self.gone_since.entry(host.clone()).or_insert(now);
-                // As our systemd unit has it.
+                // Same restart delay as in our systemd unit.
                 if now.since(since) >= if wanted { 100 } else { 1_000 } {
                     self.start(&host)?;
                 }
@@ -427,15 +433,15 @@ impl Chaos<'_> {
         Ok(())
     }
 
-    /// A daemon ended, and it was not us.
+    /// Classifies a daemon exit that the test did not cause.
     fn explain_death(&mut self, now: Mono, host: &str) -> io::Result<()> {
         let log = self.end_of_log(host, 12);
         if log.contains("killing it and stopping them") {
-            // It was paused, or starved: that is what the guard is for.
+            // The daemon was paused or starved, so the guard acted as designed.
             self.report.guard_acted += 1;
             return self.say(&format!("{host}: its guard ended the daemon"));
         }
-        // It takes a moment to give up, and the disk may be well again before that is seen.
+        // The daemon takes a moment to exit, so the disk may be healed before the exit is seen.
         let spoilt = self.disk_spoilt_at.get(host);
         if spoilt.is_some_and(|at| now.since(*at) < 2_000) {
             return self.say(&format!(
@@ -449,7 +455,7 @@ impl Chaos<'_> {
         self.gone_since.remove(host);
         self.on_purpose.remove(host);
         match self.cluster.start_daemon(host) {
-            // It lost its power again meanwhile.
+            // The host lost power again in the meantime.
             Err(_) if !self.lab.is_on(host) => Ok(()),
             done => Ok(done?),
         }
@@ -466,7 +472,8 @@ impl Chaos<'_> {
         all[all.len().saturating_sub(lines)..].join("\n")
     }
 
-    /// The end of each host's log, and where the whole of it is kept: what went wrong may have begun long before.
+    /// Prints the tail of each host's log and saves the full logs, because the cause may be much
+    /// earlier.
     fn tell_logs(&self) -> io::Result<()> {
         let kept = std::env::temp_dir().join(format!("systole-chaos-{}", self.args.seed));
         std::fs::create_dir_all(&kept)?;

@@ -1,5 +1,5 @@
-//! One round: two addresses, a power cut, and everything that follows from it. Meanwhile we are what a data centre is: hosts
-//! without power are switched on again, and daemons that ended are started again.
+//! One round of the outage test: two addresses, a power cut and the recovery. Meanwhile,
+//! powered-off hosts are booted and exited daemons are restarted, as in a data centre.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -16,30 +16,31 @@ use super::super::logs::{LEASE_LOST, Logs};
 use super::{Harm, Round};
 use crate::clock::{self, Mono};
 
-/// Between two looks.
+/// Polling interval.
 const TICK: Duration = Duration::from_millis(50);
-/// How long the new host must answer, and how long hosts that were well are watched at least after their disks go on.
+/// How long the new host must keep replying. Also the minimum observation time for healthy hosts
+/// after their disks resume.
 const STEADY_MS: u64 = 3_000;
-/// After this time without an answer nobody waits any longer.
+/// Timeout for the takeover.
 const PATIENCE_MS: u64 = 30_000;
-/// The cluster has to settle within this time.
+/// Time limit for the cluster to settle.
 const SETTLED_MS: u64 = 60_000;
 
-/// The cluster, and what was seen of it.
+/// The cluster under test and the observations so far.
 pub(super) struct Watch<'a> {
     lab: &'a Lab,
     cluster: &'a Cluster<'a>,
-    /// Whether other programs use the disks.
+    /// Whether background writers load the disks.
     busy: bool,
     logs: Logs<'a>,
-    /// Hosts without power, and hosts without daemon, and since when.
+    /// Powered-off hosts and hosts without a daemon, with the time each was first seen so.
     off_since: BTreeMap<String, Mono>,
     gone_since: BTreeMap<String, Mono>,
-    /// What was seen to happen to hosts that were well.
+    /// Harm to healthy hosts observed in this round.
     harm: Vec<Harm>,
 }
 
-/// An address with a client of its own.
+/// An address with its own prober.
 struct Watched<'a> {
     id: String,
     ip: Ipv4Addr,
@@ -101,7 +102,7 @@ impl<'a> Watch<'a> {
         let stay = [ours.there(), theirs.there()];
         let words = ["-w", "configure", "delete", &stay[0], &stay[1]];
         self.cluster.anywhere(&words)?;
-        // Not in step with anybody's timers.
+        // Random delay, so that the fault is not in phase with any timer.
         thread::sleep(Duration::from_millis(300 + clock::boot_us() % 700));
         let load = load();
         self.logs.news();
@@ -144,7 +145,7 @@ impl<'a> Watch<'a> {
         })
     }
 
-    /// Who leads, as soon as all hosts say the same.
+    /// Waits until all hosts agree on the leader, and returns it.
     fn leader(&self) -> Result<String, ClusterError> {
         let names = self.lab.names();
         let said = || {
@@ -158,7 +159,7 @@ impl<'a> Watch<'a> {
         Ok(said().into_iter().flatten().next().unwrap_or_default())
     }
 
-    /// A new address on a host.
+    /// Creates an address resource on a host and waits until it replies.
     fn bring(
         &self,
         what: &str,
@@ -188,7 +189,7 @@ impl<'a> Watch<'a> {
         Ok(watched)
     }
 
-    /// Whether another host answered steadily.
+    /// Waits for the takeover. Returns whether another host replied steadily.
     fn await_takeover(
         &mut self,
         ours: &Watched<'_>,
@@ -217,7 +218,7 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// All hosts see all hosts. If that does not come by itself, all are switched off and on once.
+    /// Waits until every host sees all hosts online. On timeout, power-cycles all hosts once.
     fn settle(&mut self) -> Result<(), Failure> {
         if self.is_settled(SETTLED_MS)? {
             return Ok(());
@@ -255,7 +256,7 @@ impl<'a> Watch<'a> {
         Ok(false)
     }
 
-    /// Switches on what has no power, and starts daemons that ended, as a service manager does.
+    /// Boots powered-off hosts and restarts exited daemons, as a service manager would.
     fn look_after(&mut self, lost: Option<&str>) -> Result<(), Failure> {
         let now = Mono::now();
         for host in self.lab.names() {
@@ -287,7 +288,7 @@ impl<'a> Watch<'a> {
         Ok(())
     }
 
-    /// What happened since the fault to hosts that were well.
+    /// Records any harm to healthy hosts since the fault.
     fn judge(
         &mut self,
         others: &[String],
@@ -328,7 +329,7 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Keeps the whole log of each host.
+    /// Saves the full log of each host.
     pub(super) fn tell_logs(&self) -> io::Result<()> {
         let kept = std::env::temp_dir().join("systole-outages");
         fs::create_dir_all(&kept)?;
@@ -343,7 +344,7 @@ impl<'a> Watch<'a> {
 }
 
 impl Watched<'_> {
-    /// The constraint that brought it to its host.
+    /// Returns the ID of the location constraint that placed the address on its host.
     fn there(&self) -> String {
         format!("{}-there", self.id)
     }

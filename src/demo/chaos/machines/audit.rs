@@ -1,4 +1,5 @@
-//! What must be so on machines of one's own once all faults are over: as status tells it, and as the agents themselves do.
+//! Audits on real machines after all faults are healed, based on both the cluster status and the
+//! agents' own results.
 
 use std::collections::BTreeMap;
 
@@ -6,21 +7,23 @@ use super::{ANSWER, Machines};
 use crate::demo::chaos::audit::Sample;
 use crate::xml::{Element, Limits, parse};
 
-/// Where an agent finds its resource active: running, or promoted. // rules/cluster §14
+/// OCF exit codes for an active resource: running or promoted. // rules/cluster §14
 const ACTIVE: [&str; 2] = ["0", "8"];
 
 impl Machines<'_> {
-    /// What no fault excuses: a resource that is to run once, and runs on two hosts by its agent's own word.
+    /// Checks the safety invariant: no single-instance resource is active on two hosts according to
+    /// its agent.
     pub(super) fn never(&self) -> Option<String> {
         self.resources.iter().find_map(|resource| {
             let on = self.active_on(resource);
-            // Hosts are asked one after the other: one that just moves is found on both, but not twice.
+            // Hosts are probed one at a time, so a moving resource can appear on both, but not in
+            // two consecutive rounds.
             let twice = on.len() > 1 && self.active_on(resource) == on;
             twice.then(|| format!("{resource} is active on {}", on.join(" and ")))
         })
     }
 
-    /// The first thing that is not so.
+    /// Returns the first unmet convergence condition.
     pub(super) fn settled(&self) -> Option<String> {
         for host in &self.hosts {
             let status = match self.status(host) {
@@ -62,7 +65,7 @@ impl Machines<'_> {
         self.misplaced(first).or_else(|| self.counted(&cibs[0]))
     }
 
-    /// Status says where each resource runs, and its agent has to say the same.
+    /// Checks that each resource's agent confirms the location that the status reports.
     fn misplaced(&self, first: &str) -> Option<String> {
         let status = match self.status(first) {
             Ok(status) => status,
@@ -72,7 +75,7 @@ impl Machines<'_> {
         self.resources.iter().find_map(|resource| {
             let is = self.active_on(resource);
             let said = said.get(resource).cloned().unwrap_or_default();
-            // Not every member need be one of the hosts that are broken.
+            // The hosts under test may be a subset of the cluster members.
             let said: Vec<String> = said
                 .into_iter()
                 .filter(|on| self.hosts.contains(on))
@@ -83,7 +86,7 @@ impl Machines<'_> {
         })
     }
 
-    /// No acknowledged write is lost, and none counts twice.
+    /// Checks that no acknowledged write was lost or applied twice.
     fn counted(&self, cib: &str) -> Option<String> {
         let (acknowledged, in_doubt) =
             (self.report.writes_acknowledged, self.report.writes_in_doubt);
@@ -98,13 +101,13 @@ impl Machines<'_> {
         })
     }
 
-    /// Resources that run once, one by one.
+    /// Returns the IDs of the single-instance resources.
     pub(super) fn alone(&self) -> Result<Vec<String>, String> {
         let status = self.status(&self.hosts[0])?;
         Ok(placed(&status).into_keys().collect())
     }
 
-    /// As status has it.
+    /// Whether the status reports fencing as enabled.
     pub(super) fn fencing_is_enabled(&self) -> bool {
         let status = self.status(&self.hosts[0]);
         let status = status.as_ref().ok();
@@ -112,7 +115,7 @@ impl Machines<'_> {
         options.is_some_and(|options| options.get("stonith-enabled") == Some("true"))
     }
 
-    /// Entries in the fencing history.
+    /// Returns the number of entries in the fencing history.
     pub(super) fn fencings(&self) -> usize {
         let status = self.somewhere(&["status"]).unwrap_or_default();
         let status: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
@@ -120,7 +123,7 @@ impl Machines<'_> {
         history.map_or(0, Vec::len)
     }
 
-    /// What the daemons take now.
+    /// Samples the resource usage of the daemons.
     pub(super) fn measure(&mut self) {
         for host in &self.hosts {
             let Some(sample) = self.sample(host) else {
@@ -141,7 +144,7 @@ impl Machines<'_> {
         parse(&text, &Limits::default()).map_err(|e| format!("{host}: crm_mon writes no XML: {e}"))
     }
 
-    /// Where its agent finds a resource. A host that cannot be asked does not count.
+    /// Returns the hosts where the agent finds the resource active. Unreachable hosts are skipped.
     fn active_on(&self, resource: &str) -> Vec<String> {
         let active = |host: &&String| {
             let answer = self.reach.ask(host, &["active", resource], ANSWER);
@@ -151,7 +154,8 @@ impl Machines<'_> {
     }
 }
 
-/// Where status says that resources run which run once: no clones, no bundles, no fence devices.
+/// Returns the reported locations of single-instance resources, which excludes clones, bundles and
+/// fence devices.
 fn placed(status: &Element) -> BTreeMap<String, Vec<String>> {
     let mut found = BTreeMap::new();
     for part in status
@@ -187,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_runs_once_is_told_from_what_runs_everywhere() {
+    fn placement_lists_only_single_instance_resources() {
         let status = r#"<pacemaker-result><resources>
             <resource id="power" resource_agent="stonith:fence_x" active="true"><node name="h1"/></resource>
             <group id="g"><resource id="vip" resource_agent="ocf:systole:IPaddr2" active="true"><node name="h2"/></resource>

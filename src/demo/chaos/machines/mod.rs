@@ -1,11 +1,13 @@
-//! Chaos on machines of one's own: a cluster that exists already is broken over ssh, watched, and audited. What lasts is
-//! healed by each machine itself, so that a lost connection leaves nothing broken.
-//! Enters: names of hosts, and how a shell there is reached.
-//! Leaves: a report like that of the laboratory.
-//! May touch: those hosts, as `machine.sh` says, through a program like ssh.
+//! Chaos testing on real machines: injects faults into an existing cluster over ssh and audits it.
+//! Each machine heals its own lasting faults, so a lost connection leaves nothing broken.
 //!
-//! What is different from the laboratory: nobody switches hosts on or starts daemons but the machines themselves, the
-//! resources are whatever is configured there, and less than half of the hosts are broken at once.
+//! Inputs: host names, and the command that opens a shell on a host.
+//! Outputs: the same report as in the lab.
+//! Side effects: the actions of `machine.sh` on those hosts, run through ssh or a similar program.
+//!
+//! Differences from the lab: the machines must reboot and restart their daemons by themselves, the
+//! test uses whatever resources are configured, and fewer than half of the hosts are faulty at any
+//! time.
 
 mod audit;
 mod reach;
@@ -25,36 +27,37 @@ use super::faults::Fault;
 use super::{Args, Failure, Report, TICK};
 use crate::clock::Mono;
 
-/// A machine answers within this time, or does not.
+/// Timeout for a command on a machine.
 const ANSWER: Duration = Duration::from_secs(15);
-/// A machine without power may take so long to come back, and to have its resources again.
+/// Time limit for the cluster to settle, long enough for a machine to reboot and recover its
+/// resources.
 const SETTLED_MS: u64 = 600_000;
 
-/// A cluster that is not ours.
+/// An existing cluster under test.
 struct Machines<'a> {
     args: &'a Args,
     reach: Reach,
     hosts: Vec<String>,
-    /// Ports that the members speak through, and one address of each.
+    /// Cluster communication ports, and one address per member.
     ports: String,
     addresses: BTreeMap<String, String>,
-    /// Resources that can fail one by one.
+    /// Single-instance resources, the targets of `fail-resource`.
     resources: Vec<String>,
     faults: Vec<Fault>,
     dice: StdRng,
     begun: Mono,
-    /// Until when each host is broken.
+    /// End time of each host's current fault.
     broken: BTreeMap<String, Mono>,
     report: Report,
 }
 
-/// Breaks the machines that `--on` names; whether all audits passed.
+/// Runs the chaos test on the machines given by `--on`. Returns whether all audits passed.
 pub(super) fn chaos(args: &Args) -> Result<bool, Failure> {
     let mut machines = Machines::look(args)?;
     machines.ask_first()?;
     machines.ask(&machines.hosts[0], &["begin"])?;
     let done = machines.run();
-    // Whatever went wrong, both are tried.
+    // Attempt both cleanup steps even after an error.
     let (online, ended) = (machines.take_back(), machines.somewhere(&["end"]));
     done?;
     online.and(ended).map_err(Failure::Machine)?;
@@ -62,7 +65,7 @@ pub(super) fn chaos(args: &Args) -> Result<bool, Failure> {
 }
 
 impl<'a> Machines<'a> {
-    /// Whether all of this can be done there, before anything is.
+    /// Runs the preflight checks, before any fault is injected.
     fn look(args: &'a Args) -> Result<Self, Failure> {
         let faults = match args.only.as_slice() {
             [] => Fault::harmless(),
@@ -122,7 +125,7 @@ impl<'a> Machines<'a> {
         Ok(machines)
     }
 
-    /// Who the members are, and what they run.
+    /// Discovers the cluster members and their resources.
     fn learn(&mut self) -> Result<(), Failure> {
         let text = self.ask(&self.hosts[0], &["status"])?;
         let status: serde_json::Value = serde_json::from_str(&text)?;
@@ -156,7 +159,7 @@ impl<'a> Machines<'a> {
         Ok(())
     }
 
-    /// Somebody has to want this.
+    /// Prints a warning and requires the user's confirmation.
     fn ask_first(&self) -> Result<(), Failure> {
         let faults: Vec<String> = self.faults.iter().map(|fault| fault.name()).collect();
         self.say(&format!(
@@ -193,7 +196,7 @@ impl<'a> Machines<'a> {
         answer.map_err(Failure::Machine)
     }
 
-    /// Asks one after another until one does it.
+    /// Tries the command on each host in turn until one succeeds.
     fn somewhere(&self, words: &[&str]) -> Result<String, String> {
         let mut last = String::new();
         for _ in 0..20 {
@@ -208,7 +211,7 @@ impl<'a> Machines<'a> {
         Err(last)
     }
 
-    /// The operator takes back what was done.
+    /// Reverts the operator's standby commands.
     fn take_back(&self) -> Result<String, String> {
         let mut hosts = self.hosts.iter();
         hosts.try_fold(String::new(), |_, host| {
@@ -260,7 +263,7 @@ impl<'a> Machines<'a> {
         self.settle()
     }
 
-    /// Draws a fault and a host, and breaks it, as long as more than half stay whole.
+    /// Injects a random fault on a random host, provided that a majority stays healthy.
     fn break_something(&mut self, now: Mono) -> Result<(), Failure> {
         self.broken.retain(|_, until| *until > now);
         let (fault, host) = (self.below(self.faults.len()), self.below(self.hosts.len()));
@@ -296,7 +299,7 @@ impl<'a> Machines<'a> {
             Fault::PowerOff => 60_000,
             _ => long_ms,
         };
-        // A host that was fenced or is switched off has no time for it.
+        // This fails on a host that is fenced or powered off.
         match self.reach.ask(&host, &words, ANSWER) {
             Ok(_) => {
                 self.broken.insert(host.clone(), now.plus(for_ms));
@@ -308,7 +311,7 @@ impl<'a> Machines<'a> {
         Ok(())
     }
 
-    /// Everything has healed, and then the cluster has to be as if nothing had been.
+    /// Waits for the cluster to recover fully after the faults have healed, and audits it.
     fn settle(&mut self) -> Result<(), Failure> {
         let since = Mono::now();
         self.take_back().map_err(Failure::Machine)?;
@@ -341,7 +344,8 @@ impl<'a> Machines<'a> {
     }
 }
 
-/// Who uses the cluster meanwhile: a client that counts, and an operator who puts nodes into standby and back.
+/// Workload: a client that increments a counter, and an operator who puts nodes in standby and back
+/// online.
 fn work(
     reach: &Reach,
     hosts: &[String],

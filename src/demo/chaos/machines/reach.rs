@@ -1,4 +1,5 @@
-//! How another machine is told to do something: a program that runs a shell there, usually ssh, is given a script.
+//! Remote command execution: pipes a script to a program that opens a shell on the machine, usually
+//! ssh.
 
 use std::future::pending;
 use std::time::Duration;
@@ -7,12 +8,12 @@ use tokio::runtime::Runtime;
 
 use crate::process::{self, How, Spec};
 
-/// What a machine can do.
+/// Script that implements all commands on a machine.
 const SCRIPT: &str = include_str!("machine.sh");
-/// A CIB and a status fit.
+/// Output limit, large enough for a CIB or a status.
 const ANSWER_BYTES: usize = 64 << 20;
 
-/// The way to a machine: words of which `{}` is its name.
+/// Remote shell command template, in which `{}` stands for the host name.
 #[derive(Debug)]
 pub(super) struct Reach {
     words: Vec<String>,
@@ -21,7 +22,7 @@ pub(super) struct Reach {
 
 impl Reach {
     /// # Errors
-    /// A way that does not name the machine leads to one and the same.
+    /// Fails if the template has no `{}`, because every command would go to the same machine.
     pub(super) fn new(template: &str) -> Result<Self, String> {
         let words: Vec<String> = template.split_whitespace().map(str::to_owned).collect();
         if words.is_empty() || !words.iter().any(|word| word.contains("{}")) {
@@ -36,10 +37,10 @@ impl Reach {
         Ok(Self { words, runtime })
     }
 
-    /// Does something on a machine; its standard output.
+    /// Runs a command on a machine and returns its standard output.
     ///
     /// # Errors
-    /// Why not, in the words of the machine or of the program that leads there.
+    /// Returns the error message from the machine or from the remote shell program.
     pub(super) fn ask(
         &self,
         host: &str,
@@ -47,7 +48,7 @@ impl Reach {
         limit: Duration,
     ) -> Result<String, String> {
         let failed = |why: String| format!("{host}: {}: {why}", words.join(" "));
-        // Whoever leads there may put the words together for a shell again.
+        // The remote shell program may join the arguments and pass them to a shell again.
         let plain = |c: char| c.is_ascii_alphanumeric() || "._:%=,@+-".contains(c);
         if let Some(odd) = words.iter().find(|word| !word.chars().all(plain)) {
             return Err(failed(format!("`{odd}` is no word for a shell")));
@@ -57,7 +58,7 @@ impl Reach {
         spec.args.extend(way.map(Into::into));
         spec.args.extend(["sh", "-s", "--"].map(Into::into));
         spec.args.extend(words.iter().map(Into::into));
-        // ssh finds its keys and its agent by these.
+        // ssh needs the environment to find its keys and its agent.
         spec.env = std::env::vars_os().collect();
         spec.stdin = Some(SCRIPT.into());
         spec.output_limit = ANSWER_BYTES;
@@ -80,14 +81,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_way_names_the_machine() {
+    fn template_requires_host_placeholder() {
         assert!(Reach::new("ssh root@somewhere").is_err());
         assert!(Reach::new("").is_err());
         assert!(Reach::new("ssh root@{}").is_ok());
     }
 
     #[test]
-    fn words_that_a_shell_would_read_otherwise_do_not_leave() {
+    fn rejects_shell_metacharacters_in_arguments() {
         let reach = Reach::new("env HOST={}").expect("it names the machine");
         let second = Duration::from_secs(5);
         let odd = reach.ask("h1", &["fail-resource", "x;reboot"], second);
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_machine_refuses_is_told_with_its_name() {
+    fn remote_error_includes_host_name() {
         let reach = Reach::new("env HOST={}").expect("it names the machine");
         let why = reach.ask("h1", &["no-such"], Duration::from_secs(5));
         assert_eq!(
