@@ -30,9 +30,10 @@ const LOOK: Duration = Duration::from_secs(1);
 #[derive(Debug, Parser)]
 #[command(
     name = "calm",
-    after_help = "Examples:\n  systole lab calm --minutes 10\n  systole lab calm --minutes 60 --profile fast --busy 8\n\nExit status 0: \
-nothing was suspected. 1: something was, though nobody broke anything; a slower profile suits this machine better.\nThe laboratory \
-needs root or user namespaces, and iproute2."
+    after_help = "Examples:\n  systole lab calm --minutes 10\n  systole lab calm --minutes 60 --profile \
+         fast --busy 8\n\nExit status 0: no false suspicions. 1: a failure was suspected although \
+         no fault was injected; use a slower profile on this machine.\nThe lab needs root or user \
+         namespaces, and iproute2."
 )]
 struct Args {
     /// Test duration in minutes
@@ -82,8 +83,8 @@ impl Report {
         }
         writeln!(
             out,
-            "{} s, {} hosts, profile {}, {} busy processes: {} wrong suspicions, {} fencings\n{} near misses; the longest pause of a \
-             daemon {} ms; the longest silence of the address {:.0} ms",
+            "{} s, {} hosts, profile {}, {} busy processes: {} false suspicions, {} fencings\n{} \
+             near misses; longest daemon pause {} ms; longest virtual IP outage {:.0} ms",
             self.seconds,
             self.hosts,
             self.profile,

@@ -37,7 +37,7 @@ pub enum ClusterError {
         text: String,
     },
     /// A daemon exited unexpectedly.
-    #[error("failed to keep the daemon of {host} running (exit status {code}): {log}")]
+    #[error("the daemon on {host} exited unexpectedly (exit status {code}): {log}")]
     Daemon {
         /// Host of the daemon.
         host: String,
@@ -47,7 +47,7 @@ pub enum ClusterError {
         log: String,
     },
     /// A wait timed out.
-    #[error("failed to see {what} within {limit_ms} ms{hint}")]
+    #[error("timed out after {limit_ms} ms waiting for {what}{hint}")]
     TooSlow {
         /// The awaited condition.
         what: String,
@@ -57,7 +57,7 @@ pub enum ClusterError {
         hint: String,
     },
     /// A file could not be read or written.
-    #[error("failed to use {path}: {cause}")]
+    #[error("failed to access {path}: {cause}")]
     File {
         /// Path of the file.
         path: PathBuf,
@@ -314,7 +314,7 @@ impl<'a> Cluster<'a> {
     /// Waits until every host sees every host online.
     pub fn await_all_online(&self, limit_ms: u64) -> Result<(), ClusterError> {
         let names = self.lab.names();
-        self.wait("all hosts online", limit_ms, || {
+        self.wait("all hosts to be online", limit_ms, || {
             names
                 .iter()
                 .all(|host| self.online(host).len() == names.len())
@@ -325,7 +325,7 @@ impl<'a> Cluster<'a> {
     /// soon after bootstrap.
     pub fn await_level(&self, limit_ms: u64) -> Result<(), ClusterError> {
         let names = self.lab.names();
-        self.wait("the cluster's level", limit_ms, || {
+        self.wait("the cluster level upgrade", limit_ms, || {
             names.iter().all(|host| {
                 let status = self.crm(host, &["cluster", "status", "--json"]);
                 let status: serde_json::Value =
@@ -353,9 +353,9 @@ impl<'a> Cluster<'a> {
                     .into_iter()
                     .find(|host| self.lab.is_on(host));
                 let hint = match on.map(|host| self.crm(&host, &["status"])) {
-                    Some(Ok(status)) => format!("; crm status says:\n{status}"),
+                    Some(Ok(status)) => format!("; output of crm status:\n{status}"),
                     Some(Err(e)) => format!("; {e}"),
-                    None => "; no host is on".to_owned(),
+                    None => "; no host is powered on".to_owned(),
                 };
                 return Err(ClusterError::TooSlow {
                     what: what.to_owned(),
@@ -417,9 +417,9 @@ impl<'a> Prober<'a> {
                 return Ok(host);
             }
             if Mono::now() >= until {
-                let hint = format!("; logs of the daemons are in {}", self.lab.dir().display());
+                let hint = format!("; the daemon logs are in {}", self.lab.dir().display());
                 return Err(ClusterError::TooSlow {
-                    what: "an answer from the virtual address".to_owned(),
+                    what: "a reply from the virtual IP".to_owned(),
                     limit_ms,
                     hint,
                 });

@@ -70,7 +70,7 @@ impl Disks {
                     mount(Some(&plain), &at, none, MsFlags::MS_BIND, none)?;
                 }
                 Ok(refused(&format!(
-                    "it takes root, a free loop device for each host, and e2fsprogs: {e}"
+                    "this requires root, a free loop device per host, and e2fsprogs: {e}"
                 )))
             }
         }
@@ -101,7 +101,7 @@ impl Lab {
             .collect();
         let asked = disks.iter().try_for_each(|disk| disk.stop(how));
         let stopped = asked.and_then(|()| disks.iter().try_for_each(|disk| disk.await_stop()));
-        broken("stop disks", stopped)
+        broken("stall disks", stopped)
     }
 
     /// Whether a stall is in progress on the host's disk.
@@ -120,7 +120,7 @@ impl Lab {
     pub fn break_disk(&self, host: &str) -> Result<(), LabError> {
         self.file_systems()?;
         let done = self.disks.of(host).map_or(Ok(()), |disk| disk.fail());
-        broken(&format!("break the disk of {host}"), done)
+        broken(&format!("inject a disk failure on {host}"), done)
     }
 
     /// Starts a background process that continuously writes to a host's disk, syncing after each
@@ -278,5 +278,5 @@ fn write_on(path: &Path) -> io::Result<std::convert::Infallible> {
         file.write_all_at(&page, number % PAGES * page.len() as u64)?;
         file.sync_all()?;
     }
-    Err(io::Error::other("counted to the end"))
+    Err(io::Error::other("the write counter overflowed"))
 }

@@ -36,13 +36,13 @@ pub enum Side {
 pub enum Refused {
     /// The kernel or the system configuration denied the request.
     #[error(
-        "failed to make private namespaces: {0}; run as root, or allow user namespaces \
-         (sysctl kernel.unprivileged_userns_clone=1, kernel.apparmor_restrict_unprivileged_userns=0, \
+        "failed to create private namespaces: {0}; run as root, or allow user namespaces (sysctl \
+         kernel.unprivileged_userns_clone=1, kernel.apparmor_restrict_unprivileged_userns=0, \
          user.max_user_namespaces > 0)"
     )]
     Namespaces(nix::Error),
     /// The namespaces were created, but setting them up failed.
-    #[error("failed to furnish private namespaces: {0}")]
+    #[error("failed to set up private namespaces: {0}")]
     Furnish(#[from] io::Error),
 }
 
@@ -79,7 +79,10 @@ pub fn enclose() -> Result<Side, Refused> {
         fs::write("/proc/self/uid_map", format!("0 {uid} 1"))?;
         fs::write("/proc/self/gid_map", format!("0 {gid} 1"))?;
     }
-    #[expect(clippy::disallowed_methods, reason = "this is us again, not an agent")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "re-executes this binary, not an agent"
+    )]
     let mut again = Command::new("/proc/self/exe");
     let status = again
         .args(env::args_os().skip(1))

@@ -19,7 +19,7 @@ pub(super) enum Failure {
     Write(#[from] io::Error),
     #[error("failed to write JSON: {0}")]
     Json(#[from] serde_json::Error),
-    #[error("failed to make the hosts' disks: {0}")]
+    #[error("failed to create the hosts' disks: {0}")]
     Disk(nix::Error),
     /// An operation on a real machine failed.
     #[error("{0}")]

@@ -85,7 +85,7 @@ impl Switch {
         if let Some(Powered { pid, disk }) = host {
             let on_disk = |what: fn(&Disk) -> io::Result<()>| {
                 if let Some(Err(e)) = disk.as_deref().map(what) {
-                    self.note(format!("switch: the disk of {name}: {e}"));
+                    self.note(format!("switch: disk error on {name}: {e}"));
                 }
             };
             kill_and_wait(pid, || on_disk(Disk::fail));
@@ -138,7 +138,7 @@ impl Switch {
             ("status", Some(false)) => "off".to_owned(),
             ("off" | "reboot", Some(power)) => {
                 self.note(format!(
-                    "switch: asked to cut the power of {host} ({action})"
+                    "switch: received a request to power off {host} ({action})"
                 ));
                 thread::sleep(self.delay);
                 // Unplug first: the kernel answers for a host's addresses until shortly after its
@@ -240,12 +240,7 @@ pub(super) fn agent(words: &[&str]) -> u8 {
 
 fn ask(dir: &Path, action: &str, plug: &str) -> Result<String, String> {
     let path = dir.join(SOCKET);
-    let failed = |e: io::Error| {
-        format!(
-            "the power switch at {} does not answer: {e}",
-            path.display()
-        )
-    };
+    let failed = |e: io::Error| format!("cannot reach the power switch at {}: {e}", path.display());
     let mut stream = UnixStream::connect(&path).map_err(failed)?;
     writeln!(stream, "{action} {plug}").map_err(failed)?;
     let mut answer = String::new();
@@ -254,7 +249,7 @@ fn ask(dir: &Path, action: &str, plug: &str) -> Result<String, String> {
         .map_err(failed)?;
     match answer.trim().strip_prefix("error ") {
         Some(why) => Err(why.to_owned()),
-        None if answer.is_empty() => Err("the power switch hung up".to_owned()),
+        None if answer.is_empty() => Err("the power switch closed the connection".to_owned()),
         None => Ok(answer.trim().to_owned()),
     }
 }

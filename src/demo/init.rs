@@ -108,7 +108,10 @@ fn power(name: &str, lab: &str) -> io::Result<()> {
             | CloneFlags::CLONE_NEWUTS
             | CloneFlags::CLONE_NEWIPC,
     )?;
-    #[expect(clippy::disallowed_methods, reason = "this is us again, not an agent")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "re-executes this binary, not an agent"
+    )]
     let mut inside = Command::new("/proc/self/exe");
     let mut child = inside.args(["lab-host", name, lab, "inside"]).spawn()?;
     tell(&News::Born {
@@ -191,7 +194,7 @@ fn furnish(name: &str, lab: &Path) -> io::Result<()> {
     if let Err(e) = bind(&boot, Path::new("/proc/sys/kernel/random/boot_id")) {
         drop(writeln!(
             io::stderr(),
-            "lab-host: nobody on {name} will notice that it boots: {e}"
+            "lab-host: failed to set the boot ID of {name}, so reboots will not be detected: {e}"
         ));
     }
     rustix::system::sethostname(name.as_bytes())?;
@@ -255,10 +258,10 @@ fn start(
     let append = |path: &Path| fs::OpenOptions::new().create(true).append(true).open(path);
     let (program, args) = argv
         .split_first()
-        .ok_or_else(|| io::Error::other("no program was named"))?;
+        .ok_or_else(|| io::Error::other("no program given"))?;
     #[expect(
         clippy::disallowed_methods,
-        reason = "a machine's programs live on; the laboratory ends them"
+        reason = "a host's programs are long-running; the lab kills them"
     )]
     let child = Command::new(program)
         .args(args)
@@ -340,7 +343,7 @@ fn watch_addresses() {
     if let Err(e) = favour_this_thread() {
         drop(writeln!(
             io::stderr(),
-            "lab-host: moments may be late, there is no realtime scheduling: {e}"
+            "lab-host: realtime scheduling is unavailable, so timestamps may be late: {e}"
         ));
     }
     let listening = Socket::new(NETLINK_ROUTE).and_then(|mut socket| {
@@ -353,7 +356,7 @@ fn watch_addresses() {
         Err(e) => {
             drop(writeln!(
                 io::stderr(),
-                "lab-host: addresses cannot be watched: {e}"
+                "lab-host: failed to monitor addresses: {e}"
             ));
             return;
         }

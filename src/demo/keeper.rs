@@ -68,7 +68,10 @@ impl Keeper {
         drop(fs::remove_file(&path)); // stale socket of an earlier process with our PID
         let listener = UnixListener::bind(&path)?;
         let lifeline = UnixStream::connect(&path)?;
-        #[expect(clippy::disallowed_methods, reason = "this is us again, not an agent")]
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "re-executes this binary, not an agent"
+        )]
         let mut keeper = Command::new("/proc/self/exe");
         keeper
             .args(env::args_os().skip(1))
@@ -97,8 +100,8 @@ impl Stall {
     /// Asks the keeper to freeze the file system of `dir`. Does not wait, so several requests can
     /// be in flight.
     pub(super) fn ask(dir: BorrowedFd<'_>, how: Stutter) -> io::Result<Self> {
-        let path = env::var_os(SOCKET)
-            .ok_or_else(|| io::Error::other("only root can make disks stand still"))?;
+        let path =
+            env::var_os(SOCKET).ok_or_else(|| io::Error::other("stalling disks requires root"))?;
         let line = UnixStream::connect(path)?;
         let words = format!("{} {} {}", how.stop_ms, how.go_ms, how.for_ms);
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
@@ -118,7 +121,9 @@ impl Stall {
             return Ok(());
         }
         let why = String::from_utf8_lossy(&answer[..length]);
-        Err(io::Error::other(format!("the disk does not stop: {why}")))
+        Err(io::Error::other(format!(
+            "failed to freeze the disk: {why}"
+        )))
     }
 
     /// Whether the stall has ended.
@@ -207,7 +212,7 @@ fn question(line: &UnixStream) -> io::Result<(OwnedFd, Stutter)> {
                 for_ms,
             },
         )),
-        _ => Err(io::Error::other("a question without a disk")),
+        _ => Err(io::Error::other("the request does not specify a disk")),
     }
 }
 
@@ -239,7 +244,7 @@ fn thaw(dir: &OwnedFd) {
 fn freeze(action: &str, dir: &OwnedFd) -> io::Result<()> {
     #[expect(
         clippy::disallowed_methods,
-        reason = "the keeper has no runtime, and its program no time limit"
+        reason = "the keeper has no async runtime, and fsfreeze must not time out"
     )]
     let mut program = Command::new("fsfreeze");
     let output = program
@@ -248,7 +253,7 @@ fn freeze(action: &str, dir: &OwnedFd) -> io::Result<()> {
         .stdin(dir.try_clone()?)
         .env("LC_ALL", "C")
         .output()
-        .map_err(|e| io::Error::other(format!("fsfreeze (of util-linux): {e}")))?;
+        .map_err(|e| io::Error::other(format!("failed to run fsfreeze (util-linux): {e}")))?;
     if output.status.success() {
         return Ok(());
     }

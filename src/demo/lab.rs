@@ -62,7 +62,7 @@ pub enum LabError {
         cause: io::Error,
     },
     /// A command was sent to a powered-off host.
-    #[error("failed to use {0}: it is switched off")]
+    #[error("failed to use {0}: it is powered off")]
     Off(String),
     /// A wait timed out.
     #[error("failed to {what} within {} s", .limit.as_secs_f64())]
@@ -149,7 +149,7 @@ impl Lab {
     /// have been called.
     pub fn build(plan: Plan) -> Result<Self, LabError> {
         let dir = PathBuf::from("/run/systole-lab");
-        broken("make the laboratory's directory", fs::create_dir_all(&dir))?;
+        broken("create the lab directory", fs::create_dir_all(&dir))?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -169,7 +169,10 @@ impl Lab {
             "start the power switch",
             Switch::start(&dir, plan.fence_delay, plan.service_network),
         )?;
-        let disks = broken("make the hosts' disks", Disks::make(&runtime, &plan, &dir))?;
+        let disks = broken(
+            "create the hosts' disks",
+            Disks::make(&runtime, &plan, &dir),
+        )?;
         let mut lab = Self {
             dir,
             runtime,
@@ -189,9 +192,9 @@ impl Lab {
     }
 
     fn add(&mut self, name: &str, number: u8) -> Result<(), LabError> {
-        broken("make a host's disk", fs::create_dir_all(self.disk(name)))?;
+        broken("create a host's disk", fs::create_dir_all(self.disk(name)))?;
         broken(
-            "make a host's directory",
+            "create a host's directory",
             fs::create_dir_all(self.dir.join(name)),
         )?;
         let host = Host {
@@ -332,7 +335,7 @@ impl Lab {
         }
         #[expect(
             clippy::disallowed_methods,
-            reason = "a host is us again, not an agent"
+            reason = "a host re-executes this binary, not an agent"
         )]
         let mut power = Command::new(&self.plan.program);
         power.arg("lab-host").arg(name).arg(&self.dir);
@@ -373,7 +376,7 @@ impl Lab {
             let cabled = self
                 .runtime
                 .block_on(async { Wires::connect()?.cable(bridge, &port, card, mac, pid).await });
-            broken(&format!("cable {name}"), cabled)?;
+            broken(&format!("connect {name} to the network"), cabled)?;
             let done = lock(&host.state.0).done;
             self.order(
                 name,
@@ -436,7 +439,7 @@ impl Lab {
         let done = self
             .runtime
             .block_on(async { Wires::connect()?.plug(port, up).await });
-        broken(&format!("switch the cable of {port}"), done)
+        broken(&format!("change the link state of {port}"), done)
     }
 
     /// Impairs traffic to the host on its cluster link, replacing any previous impairment. The same
@@ -447,7 +450,7 @@ impl Lab {
     pub fn roughen(&self, name: &str, how: Rough, seed: u64) -> Result<(), LabError> {
         self.smooth(name)?;
         let laid = self.runtime.block_on(Laid::lay(LAN, name, how, seed));
-        let laid = broken(&format!("lay a rough cable to {name}"), laid)?;
+        let laid = broken(&format!("add a network impairment for {name}"), laid)?;
         lock(&self.rough).insert(name.to_owned(), laid);
         Ok(())
     }
@@ -458,7 +461,7 @@ impl Lab {
             return Ok(());
         };
         let done = self.runtime.block_on(laid.take_away(LAN, name));
-        broken(&format!("take the rough cable to {name} away"), done)
+        broken(&format!("remove the network impairment for {name}"), done)
     }
 
     /// Starts or ends a one-way partition in which the host can send but not receive. Returns
@@ -577,7 +580,7 @@ impl Lab {
 
     /// Waits for a program to exit. Returns its exit status, or 128 + signal.
     pub fn ended(&self, job: &Job, limit: Duration) -> Result<i32, LabError> {
-        self.wait_for(&job.host, "end a program", limit, |state| {
+        self.wait_for(&job.host, "see a program exit", limit, |state| {
             state
                 .ended
                 .get(&job.key)
@@ -690,12 +693,15 @@ impl Lab {
 
     fn order(&self, name: &str, order: &Order) -> Result<(), LabError> {
         let line = serde_json::to_string(order).map_err(io::Error::other);
-        let line = broken("write an order", line)?;
+        let line = broken("encode a command", line)?;
         let mut orders = lock(&self.host(name)?.orders);
         let pipe = orders
             .as_mut()
             .ok_or_else(|| LabError::Off(name.to_owned()))?;
-        broken(&format!("give {name} an order"), writeln!(pipe, "{line}"))
+        broken(
+            &format!("send a command to {name}"),
+            writeln!(pipe, "{line}"),
+        )
     }
 
     fn wait_for<T>(

@@ -6,12 +6,12 @@ use super::lab::Lab;
 pub(super) const LEASE_LOST: &str = "a lease was lost";
 /// Log fragments that indicate a suspected failure, each with its label.
 const SUSPICIONS: [(&str, &str); 7] = [
-    ("does not hear ", "a node was called silent"),
+    ("does not hear ", "a node was declared unresponsive"),
     ("coordinates from term ", "an election"),
     ("the run lease has run out", LEASE_LOST),
-    ("has lost touch with the majority", "a node acts alone"),
-    ("resources in time: killed it", "a guard ended a daemon"),
-    ("the disk below ", "a disk was called hanging"),
+    ("has lost touch with the majority", "a node lost quorum"),
+    ("resources in time: killed it", "a guard killed a daemon"),
+    ("the disk below ", "a disk was declared hung"),
     ("Event failed", "an operation failed"),
 ];
 
@@ -66,7 +66,7 @@ mod tests {
                    12:00:02Z  INFO coordinates from term 4 on\n";
         let found: Vec<String> = suspicions(log).collect();
         assert_eq!(found.len(), 2, "{found:?}");
-        assert!(found[0].starts_with("a node was called silent"));
+        assert!(found[0].starts_with("a node was declared unresponsive"));
         assert!(found[1].starts_with("an election"));
     }
 

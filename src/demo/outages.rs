@@ -37,9 +37,11 @@ primitive power stonith:fence_hook params hook=\"/run/systole-lab/bin/fence_netn
 #[derive(Debug, Parser)]
 #[command(
     name = "outages",
-    after_help = "Examples:\n  systole lab outages --rounds 10\n  systole lab outages --rounds 100 --disks /var/tmp --stall 5000 --busy-disk\n\nEach round \
-has an address on the host that is lost and one on another host, which stays where it is.\nExit status 0: all that was lost came back, \
-and nobody else lost a run lease or a resource. 1: something else happened.\nIt needs root or user namespaces; with --disks, root and e2fsprogs."
+    after_help = "Examples:\n  systole lab outages --rounds 10\n  systole lab outages --rounds 100 --disks \
+         /var/tmp --stall 5000 --busy-disk\n\nEach round has one address on the host that fails, \
+         and one on another host, which must not move.\nExit status 0: every address was \
+         recovered, and no healthy host lost its run lease or a resource. 1: otherwise.\nIt needs \
+         root or user namespaces; with --disks, root and e2fsprogs."
 )]
 struct Args {
     /// Number of leader failures to test; the same number of follower failures is also tested
@@ -212,8 +214,8 @@ impl Report {
         }
         writeln!(
             out,
-            "hosts that were well: {} run leases lost, {} daemons ended, {} fenced; their addresses: {} stopped, {} moved; {} held twice; \
-             {} times unsettled",
+            "healthy hosts: {} run leases lost, {} daemons exited, {} fenced; their addresses: {} \
+             stopped, {} moved; {} held twice; {} failures to settle",
             self.leases_lost,
             self.daemons_ended,
             self.fenced,
@@ -297,7 +299,8 @@ impl std::fmt::Display for Round {
         let back = if self.back { "" } else { ", NOT BACK" };
         write!(
             f,
-            "{part} {} lost, disks stopped {} ms: outage {:.0} ms{back}; the other address {:.0} ms; load {:.1}",
+            "{part} {} lost, disks stalled {} ms: outage {:.0} ms{back}; the other address {:.0} \
+             ms; load {:.1}",
             self.lost, self.stall_ms, self.outage_ms, self.other_silence_ms, self.load
         )?;
         for harm in &self.harm {

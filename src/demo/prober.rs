@@ -116,7 +116,7 @@ impl Record {
             }
             last = next.cloned().or(last);
         }
-        longest.expect("the end of the window makes at least one silence")
+        longest.expect("the end of the window yields at least one gap")
     }
 
     /// Returns the first reply after `after_us` from a host other than `old`.
@@ -182,7 +182,7 @@ pub(super) fn main(args: &[&str]) -> u8 {
     let done = match args {
         [ip, interval_ms, file] => match (ip.parse(), interval_ms.parse()) {
             (Ok(ip), Ok(interval_ms)) => probe(ip, interval_ms, Path::new(file)),
-            _ => Err(io::Error::other("bad address or interval")),
+            _ => Err(io::Error::other("invalid address or interval")),
         },
         _ => Err(io::Error::other(
             "usage: lab-prober ADDRESS INTERVAL_MS FILE",

@@ -157,8 +157,13 @@ impl Laid {
 
 fn tap(name: &str) -> io::Result<Tun> {
     let made = Tun::builder().name(name).tap().up().build();
-    let made = made.map_err(|e| io::Error::other(format!("failed to make device {name}: {e}")))?;
-    let none = || io::Error::other(format!("failed to make device {name}: there is none"));
+    let made =
+        made.map_err(|e| io::Error::other(format!("failed to create device {name}: {e}")))?;
+    let none = || {
+        io::Error::other(format!(
+            "failed to create device {name}: no device was returned"
+        ))
+    };
     made.into_iter().next().ok_or_else(none)
 }
 

@@ -27,7 +27,10 @@ const STEADY_MS: u64 = 1500;
 #[derive(Debug, Parser)]
 #[command(
     name = "demo",
-    after_help = "Examples:\n  systole demo\n  systole demo --fault cut --no-fencing\n  systole demo --victim leader --repeat 10\n  systole demo --repeat 10 --json\n  systole demo --disks /var/tmp --stall 2000 --busy-disk\n  systole demo --keep\n\nNothing leaves the demo's own namespaces, and all is gone when it ends. It needs root or user namespaces."
+    after_help = "Examples:\n  systole demo\n  systole demo --fault cut --no-fencing\n  systole demo \
+         --victim leader --repeat 10\n  systole demo --repeat 10 --json\n  systole demo --disks \
+         /var/tmp --stall 2000 --busy-disk\n  systole demo --keep\n\nThe demo runs in private \
+         namespaces and leaves nothing behind. It needs root or user namespaces."
 )]
 struct Args {
     /// Number of cluster hosts; 2 enables two-node mode
@@ -227,7 +230,7 @@ fn tell_logs(lab: &Lab) -> io::Result<()> {
         let end = lines.len().saturating_sub(25);
         writeln!(
             io::stderr(),
-            "--- the log of {host} ends:\n{}",
+            "--- end of the log of {host}:\n{}",
             lines[end..].join("\n")
         )?;
     }
@@ -238,7 +241,7 @@ fn play(args: &Args, voice: &Voice, lab: &Lab, begun: u64) -> Result<bool, Failu
     let cluster = Cluster::found(lab, args.profile.as_deref())?;
     cluster.await_all_online(20_000)?;
     voice.say(&format!(
-        "Cluster of {} founded, {:.1} s.",
+        "Cluster of {} created, {:.1} s.",
         lab.names().join(", "),
         since_s(begun)
     ))?;
@@ -310,7 +313,7 @@ fn round(show: &Show<'_>) -> Result<Round, Failure> {
         "Fault: {} of {active}{}.",
         fault.name(),
         if leader.as_ref() == Some(&active) {
-            ", which leads the cluster"
+            ", the cluster leader"
         } else {
             ""
         }
@@ -323,7 +326,7 @@ fn round(show: &Show<'_>) -> Result<Round, Failure> {
     let fault_us = clock::boot_us();
     inject(show, &active)?;
     let moved = !matches!(fault, Fault::KillDaemon | Fault::Cold);
-    let waited = cluster.wait("somebody answering", 60_000, || {
+    let waited = cluster.wait("a host to reply", 60_000, || {
         let record = prober.record();
         let now_us = clock::boot_us();
         let first = if moved {
@@ -371,7 +374,8 @@ fn round(show: &Show<'_>) -> Result<Round, Failure> {
         fault_us,
     ))?;
     show.voice.say(&format!(
-        "Outage that the client saw: {:.0} ms; now {} answers. Two hosts heard at once: {}, held at once: {:.0} ms.",
+        "Outage seen by the client: {:.0} ms; now {} answers. Simultaneous replies from two \
+         hosts: {}; address held by two hosts: {:.0} ms.",
         round.outage_ms,
         round.after.as_deref().unwrap_or("nobody"),
         round.heard_twice,
@@ -637,9 +641,10 @@ fn keep(show: &Show<'_>) -> Result<(), Failure> {
         .find(|host| lab.is_on(host))
         .unwrap_or_default();
     show.voice.say(&format!(
-        "\nThe laboratory stays until you leave. Tools speak to {host}: try `crm status`, `crm configure show`, `crm explain vip`.\nEach host's disk and log: {}/HOST.\n\
-         A page to look at, from another terminal: systole web --listen 127.0.0.1:9664 --dir {}\n\
-         Then open http://localhost:9664 in a browser.",
+        "\nThe lab keeps running until you exit. Tools connect to {host}: try `crm status`, `crm \
+         configure show`, `crm explain vip`.\nEach host's disk and log: {}/HOST.\nTo start the \
+         web UI, run in another terminal: systole web --listen 127.0.0.1:9664 --dir {}\nThen open \
+         http://localhost:9664 in a browser.",
         lab.dir().display(),
         from_outside(&lab.disk(&host)).display()
     ))?;
@@ -650,7 +655,10 @@ fn keep(show: &Show<'_>) -> Result<(), Failure> {
     }
     let shell = std::env::var("SHELL").unwrap_or_else(|_| "/bin/sh".to_owned());
     let path = std::env::var("PATH").unwrap_or_default();
-    #[expect(clippy::disallowed_methods, reason = "a person's shell, not an agent")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "an interactive shell, not an agent"
+    )]
     let mut shell = std::process::Command::new(shell);
     shell
         .env("SYSTOLE_DIR", lab.disk(&host))

@@ -121,7 +121,7 @@ pub fn after_fault(lab: &Lab, example: &str) -> Result<Option<String>, ServiceEr
             let committed = committed(lab);
             if rows != committed {
                 return Err(ServiceError::Wrong(format!(
-                    "{committed} rows were committed, {rows} are there"
+                    "{committed} rows were committed, but {rows} were found"
                 )));
             }
             sql(lab, "insert into beats default values")?;

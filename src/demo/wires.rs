@@ -25,7 +25,7 @@ impl Wires {
     pub(super) async fn bridge(&self, name: &str) -> io::Result<()> {
         let bridge = LinkBridge::new(name).forward_delay(0).up().build();
         told(
-            "make bridge",
+            "create bridge",
             name,
             self.handle.link().add(bridge).execute().await,
         )
@@ -46,13 +46,13 @@ impl Wires {
         if let Ok(old) = self.index(port).await {
             let removed = self.handle.link().del(old).execute().await;
             if self.index(port).await.is_ok() {
-                told("remove cable", port, removed)?;
+                told("remove link", port, removed)?;
             }
         }
         let far = format!("{port}.far");
         let pair = LinkVeth::new(port, &far).build();
         told(
-            "make cable",
+            "create link",
             port,
             self.handle.link().add(pair).execute().await,
         )?;
@@ -62,7 +62,7 @@ impl Wires {
             .setns_by_pid(pid.cast_unsigned())
             .build();
         told(
-            "move cable",
+            "move link",
             port,
             self.handle.link().set(far_end).execute().await,
         )?;
@@ -81,7 +81,7 @@ impl Wires {
         let bridge = self.index(bridge).await?;
         let near = LinkUnspec::new_with_index(self.index(port).await?).controller(bridge);
         told(
-            "plug in cable",
+            "attach link",
             port,
             self.handle.link().set(near.build()).execute().await,
         )
@@ -102,7 +102,7 @@ impl Wires {
         let link = LinkUnspec::new_with_index(self.index(port).await?);
         let link = if up { link.up() } else { link.down() };
         told(
-            "switch cable",
+            "change the state of link",
             port,
             self.handle.link().set(link.build()).execute().await,
         )

@@ -95,14 +95,17 @@ impl Chaos<'_> {
         }
         let conflict = self.lab.dir().join("shared/count.conflict");
         if let Ok(text) = std::fs::read_to_string(conflict) {
-            return Some(format!("two hosts counted at once: {}", text.trim()));
+            return Some(format!(
+                "the counter ran on two hosts at once: {}",
+                text.trim()
+            ));
         }
         for host in self.lab.names() {
             let log = std::fs::read_to_string(self.lab.log(&host, "daemon")).unwrap_or_default();
             let read = self.seen.logs.insert(host.clone(), log.len()).unwrap_or(0);
             let bad = |line: &&str| BAD_NEWS.iter().any(|news| line.contains(news));
             if let Some(line) = log.get(read..).unwrap_or_default().lines().find(bad) {
-                return Some(format!("the daemon of {host} says: {line}"));
+                return Some(format!("the daemon on {host} logged: {line}"));
             }
         }
         None
@@ -114,19 +117,22 @@ impl Chaos<'_> {
         for host in &names {
             let online = self.cluster.online(host);
             if online.len() != names.len() {
-                return Some(format!("{host} sees online: {}", online.join(" ")));
+                return Some(format!(
+                    "{host} reports only these nodes online: {}",
+                    online.join(" ")
+                ));
             }
         }
         let leaders: BTreeSet<_> = names.iter().map(|host| self.cluster.leader(host)).collect();
         if leaders.len() != 1 || leaders.contains(&None) {
-            return Some(format!("not one coordinator: {leaders:?}"));
+            return Some(format!("nodes do not agree on a coordinator: {leaders:?}"));
         }
         if let Some(wrong) = self.not_placed(&names) {
             return Some(wrong);
         }
         let wait = self.tool(&names[0], "crm_resource", &["--wait", "--timeout=20"]);
         if wait.is_none() {
-            return Some("there is still something to do".to_owned());
+            return Some("actions are still pending".to_owned());
         }
         let cibs: Vec<Option<String>> = names
             .iter()
@@ -136,7 +142,7 @@ impl Chaos<'_> {
             let differ = names.iter().zip(&cibs).filter(|(_, cib)| **cib != cibs[0]);
             let differ: Vec<&str> = differ.map(|(host, _)| host.as_str()).collect();
             return Some(format!(
-                "the CIB of {} is not that of {}",
+                "the CIB on {} differs from the CIB on {}",
                 differ.join(" "),
                 names[0]
             ));
@@ -167,7 +173,7 @@ impl Chaos<'_> {
         }
         let text = self.tool(&names[0], "crm_mon", &["-1", "--output-as=xml"])?;
         let Ok(status) = parse(&text, &Limits::default()) else {
-            return Some("crm_mon writes what is no XML".to_owned());
+            return Some("crm_mon output is not valid XML".to_owned());
         };
         let places = |id: &str, role: Option<&str>| -> Vec<String> {
             let all = status
@@ -184,7 +190,7 @@ impl Chaos<'_> {
         let vip = places("vip", None);
         if vip.iter().collect::<Vec<_>>() != holders {
             return Some(format!(
-                "status says that vip is on {vip:?}; it is on {holders:?}"
+                "status reports that vip is on {vip:?}, but it is on {holders:?}"
             ));
         }
         for id in ["each", "db"] {
@@ -216,7 +222,10 @@ impl Chaos<'_> {
         let value: u64 = pair.and_then(|e| e.get("value")?.parse().ok()).unwrap_or(0);
         let sound = (acknowledged..=acknowledged + in_doubt).contains(&value);
         (!sound).then(|| {
-            format!("{acknowledged} writes were acknowledged and {in_doubt} are in doubt, and the count is {value}")
+            format!(
+                "{acknowledged} writes were acknowledged and {in_doubt} are in doubt, but the \
+                 counter is {value}"
+            )
         })
     }
 

@@ -273,12 +273,15 @@ impl Chaos<'_> {
         let left_out: Vec<String> = left_out.map(|fault| fault.name()).collect();
         if !left_out.is_empty() {
             self.say(&format!(
-                "LEFT OUT, because this machine cannot do it (needed: iproute2, /dev/net/tun; for disks --disks DIR, root and e2fsprogs): {}",
+                "SKIPPED, not supported on this machine (requires iproute2 and /dev/net/tun; disk \
+                 faults require --disks DIR, root and e2fsprogs): {}",
                 left_out.join(", ")
             ))?;
         }
         if self.possible.is_empty() {
-            return Err(io::Error::other("none of the faults can be made here").into());
+            return Err(
+                io::Error::other("none of the faults can be injected on this machine").into(),
+            );
         }
         self.report.left_out = left_out;
         Ok(())
@@ -343,7 +346,7 @@ impl Chaos<'_> {
             }
         }
         Ok(self.say(&format!(
-            "{host}: the disk stays as it is, files are open on it"
+            "{host}: cannot remount the disk: files are still open"
         ))?)
     }
 

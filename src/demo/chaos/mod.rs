@@ -52,10 +52,20 @@ const TICK: Duration = Duration::from_millis(25);
 #[derive(Debug, Parser)]
 #[command(
     name = "chaos",
-    after_help = "Examples:\n  systole lab chaos --minutes 10\n  systole lab chaos --minutes 120 --seed 7 --hosts 5\n  systole lab chaos --minutes 2 --no-fencing --only power-off,pause\n  systole lab chaos --disks /var/tmp --only power-off,storage-stall\n  systole lab chaos --list\n  systole lab chaos --on h1,h2,h3 --minutes 30\n  systole lab chaos --on h1,h2,h3 --only power-off,cut --reach \"ssh -l admin {} sudo\"\n\nExit status 0: every audit passed. 1: one did not; the seed and what was seen are told.\nNothing leaves the laboratory's own namespaces, unless --on names machines: their daemons are killed and paused, their cluster's \
-ports are cut off, resources are made to fail, and with --only more is broken (power-off, loss, delay, duplicate, slow, disk-full). \
-What lasts is ended by each machine itself, fewer than half are broken at once, and audits ask the resources' agents where they run. \
-A power cut is `b` in /proc/sysrq-trigger: the machine has to start again by itself, and its daemon with it.\n\nThe laboratory needs root or user namespaces, iproute2, and /dev/net/tun for lost and late packets."
+    after_help = "Examples:\n  systole lab chaos --minutes 10\n  systole lab chaos --minutes 120 --seed 7 \
+         --hosts 5\n  systole lab chaos --minutes 2 --no-fencing --only power-off,pause\n  \
+         systole lab chaos --disks /var/tmp --only power-off,storage-stall\n  systole lab chaos \
+         --list\n  systole lab chaos --on h1,h2,h3 --minutes 30\n  systole lab chaos --on \
+         h1,h2,h3 --only power-off,cut --reach \"ssh -l admin {} sudo\"\n\nExit status 0: every \
+         audit passed. 1: an audit failed; the seed and the violation are printed.\nAll effects \
+         stay inside the lab's namespaces, unless --on names real machines. On those, daemons are \
+         killed and paused, the cluster ports are blocked and resources are made to fail; --only \
+         enables further faults (power-off, loss, delay, duplicate, slow, disk-full). Each \
+         machine heals its own lasting faults, fewer than half are faulty at once, and audits ask \
+         the resource agents where the resources run. A power cut writes `b` to \
+         /proc/sysrq-trigger, so the machine must reboot and start its daemon \
+         automatically.\n\nThe lab needs root or user namespaces, iproute2, and /dev/net/tun for \
+         packet loss and delay."
 )]
 struct Args {
     /// Test duration in minutes
@@ -411,7 +421,7 @@ impl Chaos<'_> {
                 let since = *self.off_since.entry(host.clone()).or_insert(now);
                 if now.since(since) >= 1_500 {
                     self.off_since.remove(&host);
-                    self.say(&format!("{host} is switched on"))?;
+                    self.say(&format!("powering on {host}"))?;
                     self.lab.boot(&host)?;
                     if !self.disk_takes_nothing(&host) {
                         self.free(&host);
@@ -439,16 +449,16 @@ impl Chaos<'_> {
         if log.contains("killing it and stopping them") {
             // The daemon was paused or starved, so the guard acted as designed.
             self.report.guard_acted += 1;
-            return self.say(&format!("{host}: its guard ended the daemon"));
+            return self.say(&format!("{host}: the guard killed the daemon"));
         }
         // The daemon takes a moment to exit, so the disk may be healed before the exit is seen.
         let spoilt = self.disk_spoilt_at.get(host);
         if spoilt.is_some_and(|at| now.since(*at) < 2_000) {
             return self.say(&format!(
-                "{host}: the daemon ended, and its disk took nothing"
+                "{host}: the daemon exited because disk writes failed"
             ));
         }
-        self.violated(format!("the daemon of {host} died by itself:\n{log}"))
+        self.violated(format!("the daemon on {host} exited unexpectedly:\n{log}"))
     }
 
     fn start(&mut self, host: &str) -> Result<(), Failure> {
@@ -479,11 +489,11 @@ impl Chaos<'_> {
         std::fs::create_dir_all(&kept)?;
         for host in self.lab.names() {
             let end = self.end_of_log(&host, 40);
-            writeln!(io::stderr(), "--- the log of {host} ends:\n{end}")?;
+            writeln!(io::stderr(), "--- end of the log of {host}:\n{end}")?;
             let whole = kept.join(format!("{host}.log"));
             std::fs::copy(self.lab.log(&host, "daemon"), whole)?;
         }
-        writeln!(io::stderr(), "--- whole logs are in {}", kept.display())
+        writeln!(io::stderr(), "--- full logs are in {}", kept.display())
     }
 
     fn tell(mut self) -> Result<bool, Failure> {

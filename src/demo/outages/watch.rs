@@ -155,7 +155,8 @@ impl<'a> Watch<'a> {
                 .collect::<BTreeSet<_>>()
         };
         let agreed = || said().len() == 1 && said().iter().all(Option::is_some);
-        self.cluster.wait("one leader", SETTLED_MS, agreed)?;
+        self.cluster
+            .wait("agreement on a leader", SETTLED_MS, agreed)?;
         Ok(said().into_iter().flatten().next().unwrap_or_default())
     }
 
@@ -234,10 +235,10 @@ impl<'a> Watch<'a> {
         if self.is_settled(SETTLED_MS)? {
             return Ok(());
         }
-        Err(io::Error::other(
-            "the cluster does not settle, not even after all hosts were switched off and on",
+        Err(
+            io::Error::other("the cluster did not settle, even after all hosts were power-cycled")
+                .into(),
         )
-        .into())
     }
 
     fn is_settled(&mut self, limit_ms: u64) -> Result<bool, Failure> {
@@ -339,7 +340,7 @@ impl<'a> Watch<'a> {
                 kept.join(format!("{host}.log")),
             )?;
         }
-        writeln!(io::stderr(), "logs until now are in {}", kept.display())
+        writeln!(io::stderr(), "the logs so far are in {}", kept.display())
     }
 }
 

@@ -39,12 +39,14 @@ impl Machines<'_> {
             };
             if let Some(node) = nodes.find(|node| !well(node)) {
                 let name = node.get("name").unwrap_or_default();
-                return Some(format!("{host} sees that {name} is not online and active"));
+                return Some(format!(
+                    "{host} does not report {name} as online and active"
+                ));
             }
         }
         let first = &self.hosts[0];
         if let Err(why) = self.reach.ask(first, &["settled"], 2 * ANSWER) {
-            return Some(format!("there is still something to do: {why}"));
+            return Some(format!("actions are still pending: {why}"));
         }
         let cibs = self
             .hosts
@@ -60,7 +62,7 @@ impl Machines<'_> {
             .zip(&cibs)
             .find(|(_, cib)| **cib != cibs[0]);
         if let Some((host, _)) = differs {
-            return Some(format!("the CIB of {host} is not that of {first}"));
+            return Some(format!("the CIB on {host} differs from the CIB on {first}"));
         }
         self.misplaced(first).or_else(|| self.counted(&cibs[0]))
     }
@@ -81,7 +83,10 @@ impl Machines<'_> {
                 .filter(|on| self.hosts.contains(on))
                 .collect();
             (is != said).then(|| {
-                format!("status says that {resource} is on {said:?}, its agent finds it on {is:?}")
+                format!(
+                    "status reports that {resource} is on {said:?}, but its agent finds it on \
+                     {is:?}"
+                )
             })
         })
     }
@@ -97,7 +102,10 @@ impl Machines<'_> {
         let value: u64 = pair.and_then(|e| e.get("value")?.parse().ok()).unwrap_or(0);
         let sound = (acknowledged..=acknowledged + in_doubt).contains(&value);
         (!sound).then(|| {
-            format!("{acknowledged} writes were acknowledged and {in_doubt} are in doubt, and the count is {value}")
+            format!(
+                "{acknowledged} writes were acknowledged and {in_doubt} are in doubt, but the \
+                 counter is {value}"
+            )
         })
     }
 
@@ -141,7 +149,8 @@ impl Machines<'_> {
 
     fn status(&self, host: &str) -> Result<Element, String> {
         let text = self.reach.ask(host, &["mon"], ANSWER)?;
-        parse(&text, &Limits::default()).map_err(|e| format!("{host}: crm_mon writes no XML: {e}"))
+        parse(&text, &Limits::default())
+            .map_err(|e| format!("{host}: crm_mon output is not valid XML: {e}"))
     }
 
     /// Returns the hosts where the agent finds the resource active. Unreachable hosts are skipped.

@@ -81,7 +81,7 @@ impl<'a> Machines<'a> {
             let can = all.filter(|fault| fault.is_for_machines());
             let can: Vec<String> = can.map(|fault| fault.name()).collect();
             return Err(Failure::Machine(format!(
-                "these faults are for the laboratory only: {}; machines can have --only {}",
+                "these faults are only available in the lab: {}; real machines support --only {}",
                 never.join(", "),
                 can.join(",")
             )));
@@ -118,7 +118,7 @@ impl<'a> Machines<'a> {
         machines.learn()?;
         if let Some(wrong) = machines.settled() {
             return Err(Failure::Machine(format!(
-                "the cluster is not well, and is not broken further: {wrong}"
+                "the cluster is unhealthy; refusing to inject faults: {wrong}"
             )));
         }
         machines.report.fencing = machines.fencing_is_enabled();
@@ -150,7 +150,8 @@ impl<'a> Machines<'a> {
         if !strangers.is_empty() {
             let members: Vec<&str> = self.addresses.keys().map(String::as_str).collect();
             return Err(Failure::Machine(format!(
-                "{} is no member of this cluster: its members are {}; --on takes their names, and --reach leads there",
+                "not a member of this cluster: {}; its members are {}; pass node names to --on, \
+                 and use --reach to say how to connect",
                 strangers.join(", "),
                 members.join(", ")
             )));
@@ -163,9 +164,10 @@ impl<'a> Machines<'a> {
     fn ask_first(&self) -> Result<(), Failure> {
         let faults: Vec<String> = self.faults.iter().map(|fault| fault.name()).collect();
         self.say(&format!(
-            "breaks {} for {} min: {}. Their services will be interrupted, nodes put into standby and perhaps fenced. \
-             Should this end before it says so: `crm node online HOST` for each of them, and \
-             `cibadmin --delete -o crm_config -X '<cluster_property_set id=\"systole-chaos\"/>'`.",
+            "injecting faults into {} for {} min: {}. Services will be interrupted, and nodes \
+             will be put in standby and may be fenced. If the test is interrupted, run `crm node \
+             online HOST` for each host, and `cibadmin --delete -o crm_config -X \
+             '<cluster_property_set id=\"systole-chaos\"/>'`.",
             self.hosts.join(", "),
             self.args.minutes,
             faults.join(", ")
@@ -175,16 +177,16 @@ impl<'a> Machines<'a> {
         }
         if !io::stdin().is_terminal() {
             return Err(Failure::Machine(
-                "nobody can be asked whether that is wanted: say --yes".to_owned(),
+                "cannot ask for confirmation without a terminal: pass --yes".to_owned(),
             ));
         }
-        write!(io::stderr(), "Type `break` to go on: ")?;
+        write!(io::stderr(), "Type `break` to continue: ")?;
         let mut line = String::new();
         io::stdin().read_line(&mut line)?;
         if line.trim() == "break" {
             return Ok(());
         }
-        Err(Failure::Machine("nothing was done".to_owned()))
+        Err(Failure::Machine("cancelled; no changes made".to_owned()))
     }
 
     fn say(&self, text: &str) -> io::Result<()> {
@@ -306,7 +308,7 @@ impl<'a> Machines<'a> {
                 *self.report.faults.entry(name.clone()).or_default() += 1;
                 self.say(&format!("{host}: {}", words.join(" ")))?;
             }
-            Err(why) => self.say(&format!("not broken: {why}"))?,
+            Err(why) => self.say(&format!("fault not injected: {why}"))?,
         }
         Ok(())
     }

@@ -27,7 +27,8 @@ impl Reach {
         let words: Vec<String> = template.split_whitespace().map(str::to_owned).collect();
         if words.is_empty() || !words.iter().any(|word| word.contains("{}")) {
             return Err(format!(
-                "--reach `{template}` does not say which machine: put {{}} where its name belongs, as in `ssh root@{{}}`"
+                "--reach `{template}` has no placeholder for the host name: add {{}}, as in `ssh \
+                 root@{{}}`"
             ));
         }
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -51,7 +52,9 @@ impl Reach {
         // The remote shell program may join the arguments and pass them to a shell again.
         let plain = |c: char| c.is_ascii_alphanumeric() || "._:%=,@+-".contains(c);
         if let Some(odd) = words.iter().find(|word| !word.chars().all(plain)) {
-            return Err(failed(format!("`{odd}` is no word for a shell")));
+            return Err(failed(format!(
+                "`{odd}` contains characters that are unsafe in a shell"
+            )));
         }
         let mut way = self.words.iter().map(|word| word.replace("{}", host));
         let mut spec = Spec::new(way.next().unwrap_or_default()).timeout(limit);
@@ -65,11 +68,11 @@ impl Reach {
         let ended = self.runtime.block_on(process::run(spec, pending()));
         match ended.how {
             How::Exited(0) => Ok(ended.stdout.text()),
-            How::TimedOut => Err(failed(format!("no answer within {} s", limit.as_secs()))),
+            How::TimedOut => Err(failed(format!("no response within {} s", limit.as_secs()))),
             How::CannotExec(_, why) => Err(failed(why)),
             How::Exited(_) | How::Signaled(_) | How::Stopped => {
                 let err = ended.stderr.text();
-                let why = err.lines().last().unwrap_or("it says nothing").trim();
+                let why = err.lines().last().unwrap_or("no error output").trim();
                 Err(failed(why.to_owned()))
             }
         }
