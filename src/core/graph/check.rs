@@ -1,8 +1,9 @@
-//! What must hold of every graph, whoever made it: nothing here is shared with the policy.
+//! Invariants of every transition graph, checked by code that shares nothing with the policy
+//! engine.
 //!
-//! Most rules have the form "a comes before b". All of them are collected first and then answered together:
-//! actions are put into an order in which inputs stand before what waits for them; one pass along that order
-//! carries, for 64 of the `a`s at a time, a bit to everything that can only begin after them.
+//! Most rules have the form "a precedes b". They are collected first and checked together: actions
+//! are sorted topologically, and one pass in that order propagates a reachability bit for 64 of the
+//! `a`s at a time.
 
 mod active;
 mod promoted;
@@ -15,54 +16,56 @@ use super::task::Task;
 use crate::terms::Verb;
 use crate::xml::Element;
 
-/// A rule that a graph breaks, and where.
+/// A rule violation and the actions involved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Which rule.
+    /// The violated rule.
     pub rule: Rule,
-    /// The action that should come first (or the only one concerned).
+    /// The action that should come first (or the only action involved).
     pub first: String,
-    /// The action that should wait for it.
+    /// The action that should wait for `first`.
     pub then: String,
 }
 
-/// The rules.
+/// The kinds of rule violation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rule {
-    /// Two actions have one number.
+    /// Two actions have the same id.
     NumberTwice,
-    /// A step waits for something that is not done by this graph.
+    /// An action depends on an input that this graph does not execute.
     WaitsForNothing,
-    /// Steps wait for each other.
+    /// Actions form a dependency cycle.
     Cycle,
-    /// An action that an agent carries out has no node.
+    /// A resource agent action has no node.
     NoNode,
-    /// Something starts on a node that is to be fenced, before it is.
+    /// A resource starts on a node before that node's scheduled fencing completes.
     StartBeforeFencing,
-    /// A resource counts as stopped on a lost node before that node is fenced.
+    /// A resource is considered stopped on a lost node before that node is fenced.
     StoppedBeforeFencing,
-    /// A resource starts in one place before it stopped in the other.
+    /// A resource starts on one node before it has stopped on the other.
     StartBeforeStop,
-    /// A resource that may run once starts although it is active elsewhere, where nothing ends it before.
+    /// A single-instance resource starts while it is active on another node, with no preceding stop
+    /// or fencing.
     StartedElsewhere,
     /// A resource is promoted before it is started.
     PromoteBeforeStart,
-    /// An instance is promoted before the one whose place it takes is demoted.
+    /// An instance is promoted before the instance it replaces is demoted.
     PromoteBeforeDemote,
     /// More instances are promoted than `promoted-max`.
     TooManyPromoted,
     /// A resource stops before it is demoted.
     StopBeforeDemote,
-    /// A recurring monitor begins before what it watches is started.
+    /// A recurring monitor begins before its resource has started.
     MonitorBeforeStart,
-    /// A member of a group starts before the one in front of it.
+    /// A group member starts before the preceding member.
     GroupStart,
-    /// A member of a group stops before the one behind it.
+    /// A group member stops before the following member.
     GroupStop,
 }
 
 impl Rule {
-    /// The step concerned is never done, and nothing happens that should not: the rest may be carried out.
+    /// Whether the violation only blocks the affected action. Nothing unsafe happens, so the rest
+    /// of the graph may be executed.
     #[must_use]
     pub fn only_blocks(self) -> bool {
         self == Self::WaitsForNothing
@@ -94,12 +97,14 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Every rule that the graph breaks. The order of groups is only looked at when the configuration is given.
+/// Returns all rule violations in the graph. Group ordering is checked only if `configuration` is
+/// given.
 pub fn check(graph: &Graph, configuration: Option<&Element>) -> Vec<Violation> {
     every_rule(graph, configuration, None)
 }
 
-/// The same, and also what can only be told from the status: that nothing is started while it runs elsewhere.
+/// Like `check`, but also uses the status section to verify that no resource starts while it is
+/// active elsewhere.
 pub fn check_against(graph: &Graph, cib: &Element) -> Vec<Violation> {
     every_rule(graph, cib.child("configuration"), Some(cib))
 }
@@ -140,7 +145,7 @@ fn every_rule(
     found
 }
 
-/// "`first` must come before `then`", as positions in `Index::steps`.
+/// A required ordering, `first` before `then`, as indexes into `Index::steps`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Wanted {
     first: usize,
@@ -148,18 +153,19 @@ struct Wanted {
     rule: Rule,
 }
 
-/// The graph's actions, inputs before what waits for them.
+/// The graph's actions in topological order.
 struct Index<'g> {
     steps: Vec<&'g Action>,
     inputs: Vec<Vec<usize>>,
-    /// Steps that never begin, since they wait for something that is not done by this graph.
+    /// Marks actions that can never begin because they depend on an input that this graph does not
+    /// execute.
     never: Vec<bool>,
-    /// The actions that do something to one thing, by its internal id.
+    /// The actions of each resource, keyed by its internal id.
     by_rsc: BTreeMap<&'g str, Vec<usize>>,
 }
 
 impl<'g> Index<'g> {
-    /// None when the graph is so broken that asking for an order makes no sense.
+    /// Builds the index. Returns `None` if the graph is too malformed to be sorted.
     fn of(graph: &'g Graph, found: &mut Vec<Violation>) -> Option<Self> {
         let mut place: BTreeMap<ActionId, usize> = BTreeMap::new();
         let actions: Vec<&Action> = graph.actions().collect();
@@ -248,13 +254,13 @@ impl<'g> Index<'g> {
         })
     }
 
-    /// The actions that do this to one thing.
+    /// Returns the actions that perform `verb` on the resource.
     fn find(&self, rsc: &str, verb: Verb) -> Vec<usize> {
         let all = self.by_rsc.get(rsc).into_iter().flatten().copied();
         all.filter(|at| self.steps[*at].task == verb).collect()
     }
 
-    /// Report the wanted orders that the graph does not have.
+    /// Reports the required orderings that the graph lacks.
     fn unordered(&self, mut wanted: Vec<Wanted>, found: &mut Vec<Violation>) {
         wanted.sort();
         wanted.dedup();
@@ -288,7 +294,7 @@ impl<'g> Index<'g> {
     }
 }
 
-/// The resource (with its instance number) that an action is about.
+/// Returns the id of the action's resource, including its instance number.
 fn subject(action: &Action) -> Option<&str> {
     if action.is_fencing() {
         return None;
@@ -305,7 +311,8 @@ fn show(action: &Action) -> String {
     }
 }
 
-/// Where an action happens, also for a pseudo-action that stands for one on a certain node.
+/// Returns the action's node, including for a pseudo-action that represents an action on a specific
+/// node.
 fn place(action: &Action) -> Option<&str> {
     action
         .node
@@ -318,7 +325,8 @@ fn is_real(action: &Action) -> bool {
     action.kind == ActionKind::Resource
 }
 
-/// Nothing happens on a node between the decision to fence it and its death.
+/// Requires that nothing happens on a node between the decision to fence it and the completion of
+/// fencing.
 fn fencing(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
     let kills: Vec<(usize, &str)> = index
         .steps
@@ -327,7 +335,8 @@ fn fencing(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
         .filter(|(_, action)| action.kills_node())
         .filter_map(|(at, action)| Some((at, place(action)?)))
         .collect();
-    // A guest is dead when its container is stopped: its fencing is a mere name for that, which not everything waits for.
+    // A guest node is fenced once its container has stopped. Its fencing pseudo-action only
+    // represents that stop, and not every action waits for it.
     let ends = |kill: usize| match index.steps[kill].kind {
         ActionKind::Pseudo => index.inputs[kill].clone(),
         _ => vec![kill],
@@ -365,7 +374,7 @@ fn fencing(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
     }
 }
 
-/// What every single resource must keep to.
+/// Collects the orderings required between the actions of a single resource.
 fn resources(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
     let same_place = |a: usize, b: usize| place(index.steps[a]) == place(index.steps[b]);
     for (then, action) in index.steps.iter().enumerate() {
@@ -424,13 +433,13 @@ fn resources(index: &Index<'_>, wanted: &mut Vec<Wanted>) {
     }
 }
 
-/// A group and what is in it, in order.
+/// A group and its members, in order.
 struct Members<'c> {
     group: &'c str,
     ids: Vec<&'c str>,
 }
 
-/// The members of every group that keeps an order, as configured.
+/// Returns the configured members of every ordered group.
 fn ordered_groups(configuration: &Element) -> Vec<Members<'_>> {
     let defaults = configuration
         .child("rsc_defaults")
@@ -459,8 +468,8 @@ fn ordered_groups(configuration: &Element) -> Vec<Members<'_>> {
     groups
 }
 
-/// A group without order says so itself, or its clone does, or a default. A rule may decide which; a checker that is
-/// not sure keeps quiet.
+/// Whether the element sets `ordered`. The group, its clone or a default can disable ordering,
+/// possibly through a rule; when in doubt the checker reports nothing.
 fn sets_order(element: &Element) -> bool {
     element
         .children_named("meta_attributes")
@@ -474,7 +483,8 @@ fn mentions_order(block: &Element) -> bool {
 }
 
 fn group(index: &Index<'_>, members: &Members<'_>, wanted: &mut Vec<Wanted>) {
-    // An instance with a number that is no longer wanted belongs to no group any more: nothing stops one with it.
+    // An instance whose number is no longer needed belongs to no group instance, so no group stop
+    // accompanies it.
     let belongs = |number: &str| {
         number.is_empty()
             || !index
@@ -511,7 +521,7 @@ fn group(index: &Index<'_>, members: &Members<'_>, wanted: &mut Vec<Wanted>) {
     }
 }
 
-/// Real actions of a resource or of any of its instances.
+/// Returns the real (non-pseudo) actions of a resource or any of its instances.
 fn instances(index: &Index<'_>, id: &str, verb: Verb) -> Vec<usize> {
     index
         .by_rsc
@@ -523,7 +533,7 @@ fn instances(index: &Index<'_>, id: &str, verb: Verb) -> Vec<usize> {
         .collect()
 }
 
-/// `:2` of `db:2`, or nothing.
+/// Returns the instance suffix (`:2` for `db:2`), or an empty string.
 fn instance<'a>(action: &'a Action, id: &str) -> &'a str {
     subject(action)
         .and_then(|rsc| rsc.strip_prefix(id))
@@ -536,7 +546,7 @@ mod tests {
     use crate::graph::read;
     use crate::xml::{Limits, read as parse};
 
-    /// `1 rsc_op start db n2 <- 3 2` per line.
+    /// Parses a graph with one action per line, such as `1 rsc_op start db n2 <- 3 2`.
     pub(super) fn graph(lines: &str) -> Graph {
         let mut graph = Graph::default();
         for line in lines.trim().lines() {
@@ -578,7 +588,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_are_promoted_than_may_be() {
+    fn promotions_do_not_exceed_promoted_max() {
         assert!(broken("1 real demote db:0 n1 \n 2 real promote db:1 n2 <- 1").is_empty());
         assert_eq!(
             broken("1 real demote db:0 n1 \n 2 real promote db:1 n2"),
@@ -594,7 +604,7 @@ mod tests {
             check(&graph, None)
         };
         assert_eq!(two("1")[0].rule, Rule::TooManyPromoted);
-        // What never begins takes nobody's place.
+        // A promotion that can never begin does not count towards the limit.
         assert_eq!(two("7")[0].rule, Rule::WaitsForNothing);
         assert_eq!(two("7").len(), 1);
     }
@@ -621,7 +631,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guest_is_dead_when_its_container_is_stopped() {
+    fn guest_node_is_fenced_when_its_container_stops() {
         let fenced = "1 real stop container n1 \n 2 pseudo stonith g g <- 1 \n 3 real start db g";
         let unordered = ["db_start_0 on g may begin before container_stop_0 on n1 is confirmed"];
         assert_eq!(broken(fenced), unordered);
@@ -643,7 +653,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_start_in_front_and_stop_from_behind() {
+    fn groups_start_in_order_and_stop_in_reverse() {
         let text = r#"<configuration><resources><clone id="c"><group id="g">
             <primitive id="a"/><primitive id="b"/></group></clone></resources></configuration>"#;
         let configuration = parse::parse(text, &Limits::default()).expect("well-formed");
@@ -662,7 +672,7 @@ mod tests {
         assert_eq!(rules(&wanted), [Rule::GroupStart, Rule::GroupStop]);
     }
 
-    /// The recorded answers are right, so a rule that any of them breaks is a wrong rule.
+    /// The recorded graphs are correct, so a rule that any of them violates is itself wrong.
     #[test]
     fn recorded_graphs_break_no_rule() {
         let Some(cases) = crate::graph::tests_support::recorded_cases() else {

@@ -1,45 +1,46 @@
-//! A graph as text for Graphviz. (rules/simulation §12.2)
+//! Graphviz (DOT) output for a transition graph. (rules/simulation §12.2)
 
 use std::fmt::{self, Write as _};
 
 use super::model::{Action, ActionKind, Graph};
 use crate::terms::Verb;
 
-/// What is drawn: also actions that are optional or impossible, which no graph holds.
+/// The contents of a DOT graph. May include optional and unrunnable actions, which a transition
+/// graph omits.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Drawing {
-    /// Boxes, in the order in which they are written.
+    /// Nodes, in output order.
     pub nodes: Vec<DotNode>,
-    /// Arrows.
+    /// Edges between the nodes.
     pub edges: Vec<DotEdge>,
 }
 
-/// One action.
+/// A DOT node, representing one action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DotNode {
-    /// Its text, which also identifies it.
+    /// The label, which is also the node's identifier.
     pub name: String,
     /// `bold` or `dashed`.
     pub style: &'static str,
-    /// `green` in the graph, `red` impossible, `blue` optional.
+    /// `green` if in the transition graph, `red` if unrunnable, `blue` if optional.
     pub color: &'static str,
     /// `orange` for a pseudo-action, `purple` for an unmanaged resource, else `black`.
     pub font: &'static str,
 }
 
-/// One relation: `from` comes first.
+/// A DOT edge, representing one ordering: `from` precedes `to`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DotEdge {
-    /// Name of what comes first.
+    /// Name of the earlier action.
     pub from: String,
-    /// Name of what follows.
+    /// Name of the later action.
     pub to: String,
     /// `bold` or `dashed`.
     pub style: &'static str,
 }
 
 impl Drawing {
-    /// Just what is in the graph.
+    /// Builds a drawing of only the actions in the transition graph.
     pub fn of(graph: &Graph) -> Self {
         let mut drawing = Drawing::default();
         for action in graph.actions() {
@@ -70,7 +71,7 @@ impl Drawing {
     }
 }
 
-/// The text that stands for an action.
+/// Returns the label of an action.
 fn name(action: &Action) -> String {
     let node = action.node.as_ref().map(|node| node.name.as_str());
     let mut text = String::new();

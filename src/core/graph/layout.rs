@@ -1,5 +1,6 @@
-//! Where the actions of a graph stand when it is drawn. Time goes to the right: an action stands one column after the last
-//! of those it waits for (longest path). Rows are resources, and the rows of one node form a lane:
+//! Layout of a transition graph for drawing. Time runs left to right: an action is placed one
+//! column after its latest input (longest path). Rows are resources, and the rows of one node form
+//! a lane:
 //!
 //! ```text
 //!   h1 | db    [stop]──────┐
@@ -7,45 +8,45 @@
 //!   h2 | db            └───┴─►[start]──►[monitor 10s]
 //! ```
 //!
-//! What follows from other arrows needs none of its own. Everything depends on the graph alone, so the same graph
-//! stands in the same way.
+//! Transitively implied arrows are omitted. The layout is deterministic and depends only on the
+//! graph.
 
 use std::collections::BTreeMap;
 
 use super::{Action, Graph};
 
-/// An action in its place.
+/// The position of an action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Place {
     /// Index of its synapse.
     pub(super) at: usize,
-    /// Counted from the left.
+    /// Column index, from the left.
     pub(super) column: usize,
-    /// Counted from the top, over all lanes.
+    /// Row index from the top, across all lanes.
     pub(super) row: usize,
 }
 
-/// All actions that happen on one node.
+/// The rows for all actions on one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Lane {
-    /// The node; none for what the cluster does.
+    /// The node, or `None` for cluster-wide actions.
     pub(super) node: Option<String>,
-    /// Resources from top to bottom; a second row of the same resource has an empty name.
+    /// Resource names from top to bottom; additional rows of the same resource have an empty name.
     pub(super) rows: Vec<String>,
 }
 
-/// A graph with places.
+/// The computed layout of a graph.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Layout {
     pub(super) lanes: Vec<Lane>,
     pub(super) columns: usize,
-    /// In the order of synapses.
+    /// Positions, in synapse order.
     pub(super) places: Vec<Place>,
-    /// Synapse and the one that follows.
+    /// Pairs of synapse indexes: an input and its dependent.
     pub(super) arrows: Vec<(usize, usize)>,
 }
 
-/// Places for all actions of a graph.
+/// Computes the positions of all actions in a graph.
 pub(super) fn layout(graph: &Graph) -> Layout {
     let arrows = arrows(graph);
     let columns = columns(graph.synapses.len(), &arrows);
@@ -68,7 +69,7 @@ pub(super) fn layout(graph: &Graph) -> Layout {
     }
 }
 
-/// From what comes first to what follows, as indexes of synapses.
+/// Returns the edges from input to dependent, as synapse indexes.
 fn arrows(graph: &Graph) -> Vec<(usize, usize)> {
     let index: BTreeMap<_, _> = graph
         .actions()
@@ -77,7 +78,7 @@ fn arrows(graph: &Graph) -> Vec<(usize, usize)> {
         .collect();
     let mut arrows = Vec::new();
     for (then, synapse) in graph.synapses.iter().enumerate() {
-        // What is absent has no place.
+        // Absent actions are not drawn.
         let firsts = synapse.inputs.iter().filter_map(|input| index.get(input));
         arrows.extend(firsts.map(|first| (*first, then)));
     }
@@ -86,7 +87,8 @@ fn arrows(graph: &Graph) -> Vec<(usize, usize)> {
     arrows
 }
 
-/// Longest path to each. What waits for itself, which no healthy graph has, stands after everything else.
+/// Returns each action's column: the length of the longest path to it. Actions blocked by a cycle,
+/// which a valid graph does not have, are placed last.
 fn columns(count: usize, arrows: &[(usize, usize)]) -> Vec<usize> {
     let mut waits = vec![0_usize; count];
     let mut followers = vec![Vec::new(); count];
@@ -119,7 +121,8 @@ fn columns(count: usize, arrows: &[(usize, usize)]) -> Vec<usize> {
     columns
 }
 
-/// Arrows without those that a longer way says as well. An arrow to the next column never has a longer way.
+/// Returns the transitive reduction of the arrows. An arrow to the adjacent column is never implied
+/// by a longer path.
 fn reduced(arrows: &[(usize, usize)], columns: &[usize]) -> Vec<(usize, usize)> {
     let mut followers = vec![Vec::new(); columns.len()];
     for (first, then) in arrows {
@@ -145,7 +148,7 @@ fn reduced(arrows: &[(usize, usize)], columns: &[usize]) -> Vec<(usize, usize)> 
     arrows.iter().copied().filter(needed).collect()
 }
 
-/// Lanes by node, what the cluster does first; rows in the order in which their first action comes.
+/// Assigns lanes by node, with the cluster lane first. Rows are ordered by their first action.
 fn rows(graph: &Graph, columns: &[usize]) -> (Vec<Lane>, Vec<usize>) {
     let key = |action: &Action| {
         let node = action.node.as_ref().map(|node| node.name.to_string());
@@ -170,7 +173,7 @@ fn rows(graph: &Graph, columns: &[usize]) -> (Vec<Lane>, Vec<usize>) {
         let mut names = Vec::new();
         for (name, mut all) in subjects {
             all.sort_by_key(|at| (columns[*at], graph.synapses[*at].action.id));
-            // Two that stand in one column need two rows.
+            // Two actions in the same column need separate rows.
             let mut taken: Vec<usize> = Vec::new();
             for at in all {
                 let free = taken.iter().position(|last| *last < columns[at]);
@@ -191,7 +194,7 @@ fn rows(graph: &Graph, columns: &[usize]) -> (Vec<Lane>, Vec<usize>) {
     (drawn, row_of)
 }
 
-/// What an action is done to.
+/// Returns the row name for an action: its resource, `fencing` or `cluster`.
 pub(super) fn subject(action: &Action) -> String {
     if let Some(rsc) = &action.rsc {
         return rsc.long_id.as_ref().unwrap_or(&rsc.id).to_string();
@@ -199,7 +202,7 @@ pub(super) fn subject(action: &Action) -> String {
     if action.is_fencing() {
         return "fencing".to_owned();
     }
-    // Keys end in `_TASK_INTERVAL`; notifications have one word more in front.
+    // Keys end in `_TASK_INTERVAL`; notification keys have an additional phase before the task.
     let interval = format!("_{}", action.interval_ms());
     let stem = action.key.strip_suffix(&interval).unwrap_or(&action.key);
     for phase in [
@@ -245,8 +248,8 @@ mod tests {
     }
 
     #[test]
-    fn an_action_stands_after_the_last_it_waits_for() {
-        // 1 ─► 2 ─► 3, and 1 ─► 3, which follows.
+    fn action_is_placed_after_its_latest_input() {
+        // 1 ─► 2 ─► 3, and the implied 1 ─► 3.
         let layout = layout(&graph(&[(3, &[1, 2]), (1, &[]), (2, &[1])]));
         let columns: Vec<usize> = layout.places.iter().map(|place| place.column).collect();
         assert_eq!(columns, [2, 0, 1]);
@@ -254,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_stand_in_one_place() {
+    fn actions_do_not_overlap() {
         let graph = graph(&[(1, &[]), (2, &[]), (3, &[1]), (4, &[1, 2]), (5, &[4])]);
         let layout = layout(&graph);
         let mut taken: Vec<(usize, usize)> = layout
@@ -269,13 +272,13 @@ mod tests {
     }
 
     #[test]
-    fn a_circle_ends() {
+    fn layout_terminates_on_a_cycle() {
         let layout = layout(&graph(&[(1, &[2]), (2, &[1]), (3, &[])]));
         assert_eq!(layout.columns, 2);
     }
 
     #[test]
-    fn what_an_action_is_done_to_is_read_from_its_key() {
+    fn subject_is_parsed_from_the_action_key() {
         let of = |task: &str, key: &str| {
             let task = Task::read(ActionKind::Pseudo, task);
             subject(&Action::new(ActionId(1), ActionKind::Pseudo, task, key))

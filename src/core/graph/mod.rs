@@ -1,7 +1,7 @@
-//! The transition graph: what must be done, on which node, and what each step waits for, as a value.
-//! Enters: synapses made by the policy, or a graph in the exchange format.
-//! Leaves: the same for the coordinator to walk; exchange format, drawing, broken rules.
-//! May touch: nothing; pure.
+//! The transition graph as a value: the actions to execute, their nodes and their dependencies.
+//! Inputs: synapses from the policy engine, or a graph in the XML exchange format.
+//! Outputs: the graph for the coordinator to execute; its XML form, drawings and rule violations.
+//! Side effects: none (pure).
 
 mod check;
 mod dot;
@@ -20,12 +20,12 @@ pub use svg::svg;
 pub use task::{Point, Task};
 pub use xml::{ReadError, read, write};
 
-/// The recorded cases beside the project, for tests.
+/// Test access to the recorded cases stored next to the project.
 #[cfg(test)]
 pub(crate) mod tests_support {
     pub(crate) use crate::fixtures::scheduler_cases as recorded_cases;
 
-    /// Names of all cases in it.
+    /// Returns the names of all cases in the directory.
     pub(crate) fn case_names(folder: &std::path::Path) -> Vec<String> {
         let list = std::fs::read(folder.join("cases.json")).expect("a readable list of cases");
         let list: serde_json::Value = serde_json::from_slice(&list).expect("a list of cases");

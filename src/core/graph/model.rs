@@ -1,5 +1,5 @@
-//! A graph is a list of synapses. A synapse is one action together with the actions that must have
-//! succeeded before it may begin:
+//! Transition graph types. A graph is a list of synapses. A synapse is one action plus the actions
+//! that must succeed before it may begin:
 //!
 //! ```text
 //!   inputs            synapse
@@ -8,8 +8,8 @@
 //!   5 fence h1  ──┘
 //! ```
 //!
-//! Everything the one who executes an action needs is in the action: node, agent, parameters, timeout.
-//! Nothing is left to decide. (rules/actions §17, §18)
+//! An action carries everything needed to execute it: node, agent, parameters and timeout. The
+//! executor makes no decisions. (rules/actions §17, §18)
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,44 +17,46 @@ use std::sync::Arc;
 use super::task::Task;
 use crate::terms::{FenceAction, NodeName, OpKey, RscId, Score, Str};
 
-/// Everything one transition does, in the order in which synapses are looked at.
+/// All actions of one transition, in the order in which synapses are evaluated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Graph {
     /// Number of the transition (`transition_id`).
     pub id: i64,
-    /// At most so many actions at once; 0 leaves the number to the coordinator.
+    /// Maximum number of concurrent actions; 0 lets the coordinator choose.
     pub batch_limit: i32,
     /// Extra time allowed for messages (`cluster-delay`).
     pub cluster_delay: Delay,
-    /// How long fencing may take (`fencing-timeout`).
+    /// Timeout for fencing actions (`fencing-timeout`).
     pub fencing_timeout: Delay,
-    /// What a failed start adds to the fail count: INFINITY when `start-failure-is-fatal`.
+    /// Amount added to the fail count by a failed start: INFINITY with `start-failure-is-fatal`.
     pub failed_start_offset: Score,
-    /// What a failed stop adds to the fail count.
+    /// Amount added to the fail count by a failed stop.
     pub failed_stop_offset: Score,
-    /// At most so many migrations at once on a node; 0 is no limit.
+    /// Maximum number of concurrent migrations per node; 0 means unlimited.
     pub migration_limit: i32,
-    /// When time alone may change the answer (seconds since the epoch).
+    /// Earliest time at which the passage of time alone may change the result (seconds since the
+    /// epoch).
     pub recheck_by: Option<i64>,
-    /// The steps.
+    /// The synapses of the transition.
     pub synapses: Vec<Synapse>,
-    /// Actions that are named as inputs without being steps of this graph. They never complete, so neither
-    /// does what waits for them. By number; none in a graph that the policy leaves.
+    /// Actions that are referenced as inputs but have no synapse in this graph, sorted by id. They
+    /// never complete, and neither do their dependents. Empty in graphs from the policy engine.
     pub absent: Vec<Action>,
 }
 
-/// One step: an action and what it waits for.
+/// An action and its inputs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Synapse {
-    /// Greater goes first when places are short, and decides what still runs while a transition is abandoned.
+    /// Higher priorities go first when concurrency is limited. Also determines what still runs
+    /// while a transition is being aborted.
     pub priority: i32,
-    /// What is done.
+    /// The action to execute.
     pub action: Action,
-    /// The actions that must have succeeded before, in the order in which they are printed.
+    /// The actions that must succeed first, in output order.
     pub inputs: Vec<ActionId>,
 }
 
-/// Number of an action within its transition.
+/// Identifier of an action within its transition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ActionId(pub u32);
 
@@ -64,95 +66,96 @@ impl fmt::Display for ActionId {
     }
 }
 
-/// Who carries an action out.
+/// The component that executes an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ActionKind {
-    /// The executor of a node runs an agent (`rsc_op`).
+    /// A node's executor runs a resource agent (`rsc_op`).
     Resource,
-    /// The cluster itself does it: fencing, shutdown, clearing a fail count (`crm_event`).
+    /// A cluster action: fencing, shutdown or clearing a fail count (`crm_event`).
     Cluster,
-    /// Nobody: a point that others can be ordered against (`pseudo_event`).
+    /// A pseudo-action: executes nothing and serves only as an ordering point (`pseudo_event`).
     Pseudo,
 }
 
-/// One thing to be done.
+/// One action of a transition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Action {
-    /// Its number.
+    /// The action's id.
     pub id: ActionId,
-    /// Who carries it out.
+    /// The component that executes the action.
     pub kind: ActionKind,
-    /// What is done (`operation`).
+    /// The task to perform (`operation`).
     pub task: Task,
-    /// Its name, `RSC_TASK_INTERVAL` with the id that the resource's history uses (`operation_key`).
+    /// The key `RSC_TASK_INTERVAL`, with the resource id used in the history (`operation_key`).
     pub key: String,
-    /// The same with the policy's own id of the resource, where that one differs (`internal_operation_key`).
+    /// The key with the policy engine's internal resource id, if that differs
+    /// (`internal_operation_key`).
     pub internal_key: Option<String>,
-    /// For `lrm_delete`: done by removing the history from the CIB (`mode="cib"`).
+    /// For `lrm_delete`: remove the history directly from the CIB (`mode="cib"`).
     pub by_cib: bool,
-    /// Where it happens.
+    /// The target node.
     pub node: Option<NodeRef>,
-    /// The cluster node whose executor passes it on to a remote or guest node.
+    /// The cluster node whose executor forwards the action to a remote or guest node.
     pub router: Option<NodeName>,
-    /// Since when the resource is locked to this node (seconds since the epoch).
+    /// Time at which the resource was locked to this node (seconds since the epoch).
     pub shutdown_lock: Option<i64>,
-    /// The resource, for real actions on one.
+    /// The resource, for real resource actions.
     pub rsc: Option<Arc<RscRef>>,
-    /// What the agent is told, and `CRM_meta_*` for the one who runs it; sorted by name.
+    /// Agent parameters, plus `CRM_meta_*` attributes for the executor; sorted by name.
     pub attributes: Vec<(Str, Str)>,
     /// Agent parameters whose name starts with a digit, which cannot be written as XML attributes.
     pub params: Vec<(Str, Str)>,
-    /// Nodes that are gone once this is done.
+    /// Nodes that are down once this action completes.
     pub downed: Vec<String>,
-    /// Remote nodes whose recorded maintenance state this corrects.
+    /// Remote nodes whose recorded maintenance state this action updates.
     pub maintenance: Vec<NodeMaintenance>,
 }
 
-/// A node by name and by its id in the CIB.
+/// A node's name and CIB id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeRef {
-    /// Its name.
+    /// The node name.
     pub name: NodeName,
-    /// Its id in the CIB (for remote and guest nodes their name).
+    /// The node's id in the CIB (the name, for remote and guest nodes).
     pub uuid: Str,
 }
 
 /// The resource of an action and its agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RscRef {
-    /// The id under which the node's history knows it.
+    /// The resource id used in the node's history.
     pub id: RscId,
-    /// The id with the instance number, where the other one has none.
+    /// The id with the instance number, if `id` has none.
     pub long_id: Option<RscId>,
     /// `ocf`, `systemd`, `stonith`, ...
     pub class: Str,
-    /// Only for classes that have providers.
+    /// The provider, for classes that have one.
     pub provider: Option<Str>,
     /// The agent's name.
     pub kind: Str,
 }
 
-/// A remote node and the maintenance state that is to be recorded for it.
+/// A remote node and the maintenance state to record for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeMaintenance {
     /// The node's id.
     pub node: String,
-    /// Whether it is in maintenance.
+    /// Whether the node is in maintenance mode.
     pub on: bool,
 }
 
-/// A length of time, and the words in which somebody configured it: the exchange format keeps the words.
+/// A duration together with its configured text, which the exchange format preserves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Delay {
-    /// As configured, `3m`.
+    /// The configured text, such as `3m`.
     pub text: String,
-    /// What that means.
+    /// The duration in milliseconds.
     pub ms: u64,
 }
 
 #[cfg(test)]
 impl RscRef {
-    /// A resource of the agent that tests use, ocf:heartbeat:Dummy.
+    /// Returns an `ocf:heartbeat:Dummy` resource for tests.
     pub(crate) fn dummy(id: &str) -> Arc<Self> {
         Arc::new(Self {
             id: id.into(),
@@ -165,19 +168,19 @@ impl RscRef {
 }
 
 impl Graph {
-    /// The action with this number, also an absent one.
+    /// Returns the action with this id, including absent actions.
     pub fn action(&self, id: ActionId) -> Option<&Action> {
         self.actions()
             .chain(&self.absent)
             .find(|action| action.id == id)
     }
 
-    /// All actions that are steps of this graph.
+    /// Returns all actions that have a synapse in this graph.
     pub fn actions(&self) -> impl Iterator<Item = &Action> {
         self.synapses.iter().map(|synapse| &synapse.action)
     }
 
-    /// True when there is nothing to do.
+    /// Whether the graph has no actions.
     pub fn is_empty(&self) -> bool {
         self.synapses.is_empty()
     }
@@ -205,7 +208,7 @@ impl Default for Graph {
 }
 
 impl Action {
-    /// `KEY on NODE`, as people are told of it.
+    /// Formats the action for display as `KEY on NODE`.
     pub fn told(&self) -> String {
         match &self.node {
             Some(node) => format!("{} on {}", self.key, node.name),
@@ -213,7 +216,7 @@ impl Action {
         }
     }
 
-    /// An action with nothing but its identity.
+    /// Creates an action with only its identifying fields set.
     pub fn new(id: ActionId, kind: ActionKind, task: Task, key: &str) -> Self {
         Action {
             id,
@@ -233,24 +236,24 @@ impl Action {
         }
     }
 
-    /// What this does to a resource, as the history calls it.
+    /// Returns the operation key under which the resource history records this action.
     pub fn op(&self) -> Option<OpKey> {
         let verb = match &self.task {
             Task::Resource(verb) => verb.clone(),
-            // An agent may call what it does as it likes.
+            // Agents may use arbitrary action names.
             named => named.as_str().into(),
         };
         let rsc = self.rsc.as_ref()?.id.clone();
         Some(OpKey::new(rsc, verb, self.interval_ms()))
     }
 
-    /// The operation that ends with this one, for a cancel.
+    /// For a cancel action, returns the operation that it cancels.
     pub fn cancels(&self) -> Option<OpKey> {
         let rsc = self.rsc.as_ref()?.id.clone();
         Some(OpKey::new(rsc, self.meta("operation")?, self.interval_ms()))
     }
 
-    /// The value of an attribute as it is printed, `CRM_meta_` included.
+    /// Returns an attribute's value by its full name, including any `CRM_meta_` prefix.
     pub fn attribute(&self, name: &str) -> Option<&str> {
         let at = self
             .attributes
@@ -259,7 +262,7 @@ impl Action {
         Some(&self.attributes[at].1)
     }
 
-    /// The value of a meta entry: `meta("timeout")` is the attribute `CRM_meta_timeout`.
+    /// Returns a meta attribute's value: `meta("timeout")` reads `CRM_meta_timeout`.
     pub fn meta(&self, name: &str) -> Option<&str> {
         const PREFIX: &str = "CRM_meta_";
         let at = self.attributes.binary_search_by(|(have, _)| {
@@ -271,44 +274,45 @@ impl Action {
         Some(&self.attributes[at.ok()?].1)
     }
 
-    /// Milliseconds between runs; 0 for what is done once.
+    /// Returns the interval in milliseconds; 0 for a non-recurring action.
     pub fn interval_ms(&self) -> u64 {
         self.meta("interval")
             .and_then(|text| text.parse().ok())
             .unwrap_or(0)
     }
 
-    /// How long the agent may take.
+    /// Returns the agent timeout in milliseconds.
     pub fn timeout_ms(&self) -> Option<u64> {
         self.meta("timeout").and_then(|text| text.parse().ok())
     }
 
-    /// The exit status that counts as success.
+    /// Returns the expected exit status.
     pub fn target_rc(&self) -> i32 {
         self.meta("op_target_rc")
             .and_then(|text| text.parse().ok())
             .unwrap_or(0)
     }
 
-    /// Fencing and unfencing, also of a guest, where stopping its container is what fences it.
+    /// Whether this is a fencing or unfencing action, including for a guest node, which is fenced
+    /// by stopping its container.
     pub fn is_fencing(&self) -> bool {
         self.task == Task::Fence
     }
 
-    /// What is done to the node, for fencing.
+    /// Returns the fence action to perform, if this is a fencing action.
     pub fn fencing_op(&self) -> Option<FenceAction> {
         let written = || self.meta("stonith_action").and_then(FenceAction::parse);
         self.is_fencing()
             .then(|| written().unwrap_or(FenceAction::Reboot))
     }
 
-    /// True for fencing that turns a node off (and not on).
+    /// Whether this is a fencing action that takes the node down (not unfencing).
     pub fn kills_node(&self) -> bool {
         self.fencing_op().is_some_and(FenceAction::kills)
     }
 }
 
-/// Compare only as many bytes as the prefix has.
+/// Comparison limited to the length of the prefix.
 trait ComparePrefix {
     fn cmp_prefix(&self, prefix: &[u8]) -> std::cmp::Ordering;
 }

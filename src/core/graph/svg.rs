@@ -1,5 +1,6 @@
-//! A graph as a picture for a browser, made without another program: lanes are nodes, rows are resources, time goes to the
-//! right. Colours tell what is done; hovering over a box tells everything about it.
+//! Renders a transition graph as SVG without external tools. Lanes are nodes, rows are resources,
+//! and time runs left to right. Colours indicate the action type; each box has a tooltip with
+//! details.
 
 use std::fmt::Write as _;
 
@@ -16,7 +17,7 @@ const LETTER: usize = 7;
 const LANE_GAP: usize = 10;
 const FONT: &str = "font-family:DejaVu Sans,Verdana,sans-serif;font-size:12px";
 
-/// Fill, edge, and what they stand for.
+/// Fill colour, border colour and legend label.
 type Paint = (&'static str, &'static str, &'static str);
 const START: Paint = ("#d6f0d6", "#2e8b3d", "start");
 const STOP: Paint = ("#fbe3c4", "#c07a1b", "stop");
@@ -28,9 +29,9 @@ const OTHER: Paint = ("#f4efcf", "#8a7f2e", "other");
 const POINT: Paint = ("#f3f3f3", "#8c8c8c", "point in time");
 const PAINTS: [Paint; 8] = [START, STOP, ROLE, MOVE, LOOK, FENCE, OTHER, POINT];
 
-/// Numbers of pixels that the pieces of the picture share.
+/// Pixel dimensions shared by the parts of the image.
 struct Sizes {
-    /// Where the rows' names begin, and the boxes.
+    /// X offsets of the row names and of the boxes.
     names: usize,
     boxes: usize,
     /// Left edge and width of each column.
@@ -39,7 +40,7 @@ struct Sizes {
     rows: Vec<usize>,
     lanes: Vec<(usize, usize)>,
     width: usize,
-    /// Where the lanes end.
+    /// Y coordinate of the bottom of the lanes.
     bottom: usize,
 }
 
@@ -89,7 +90,7 @@ impl Sizes {
     }
 }
 
-/// The picture, as text of an SVG file. The same graph gives the same text.
+/// Renders the graph as an SVG document. The output is deterministic.
 #[must_use]
 pub fn svg(graph: &Graph) -> String {
     let layout = layout(graph);
@@ -121,7 +122,7 @@ pub fn svg(graph: &Graph) -> String {
     for (name, top) in names.zip(&sizes.rows).filter(|(name, _)| !name.is_empty()) {
         picture.push(words(sizes.names, top + 15, name).with("fill", "#333333"));
     }
-    // Boxes stand on top of the arrows that pass behind them.
+    // Draw arrows first so that boxes cover them.
     for (first, then) in &layout.arrows {
         picture.push(arrow(&layout, &sizes, *first, *then));
     }
@@ -145,7 +146,7 @@ fn lane_name(node: Option<&str>) -> &str {
     node.unwrap_or("cluster")
 }
 
-/// Text at a place.
+/// Returns a text element at the given position.
 fn words(x: usize, y: usize, text: &str) -> Element {
     let mut element = Element::new("text")
         .with("x", x.to_string())
@@ -209,7 +210,8 @@ fn arrow(layout: &Layout, sizes: &Sizes, first: usize, then: usize) -> Element {
     let passes = to.column > from.column + 1;
     let mut path = format!("M{x1},{y1} ");
     if passes {
-        // Down or up in the gap behind the box, then between the rows, so that no box is crossed.
+        // Route vertically in the gap after the box, then between the rows, so that no box is
+        // crossed.
         let between = if y2 >= y1 {
             sizes.rows[to.row] - (ROW - BOX) / 2
         } else {
@@ -255,7 +257,7 @@ fn action_box(action: &Action, left: usize, top: usize, width: usize) -> Element
     Element::new("g").with_children([told, frame, label])
 }
 
-/// What a box says; whose it is, its row says.
+/// Returns the label of an action's box. The row identifies the resource.
 fn label(action: &Action) -> String {
     if let Some(op) = action.fencing_op() {
         return format!("fence ({op})");
@@ -385,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_to_do_is_a_picture_too() {
+    fn empty_graph_renders_as_valid_svg() {
         let text = svg(&Graph::default());
         assert!(text.contains("Nothing to do"), "{text}");
         crate::xml::parse(&text, &Limits::CIB).expect("well-formed");

@@ -1,49 +1,50 @@
-//! What an action of a graph does. All spellings of the exchange format are here and with [`Verb`].
+//! The tasks of graph actions. All their names in the exchange format are defined here and in
+//! [`Verb`].
 
 use std::fmt;
 
 use super::model::ActionKind;
 use crate::terms::{Verb, words};
 
-/// What is done. One kind of task may be carried out by different ones ([`ActionKind`]): what is a stop for a node is a point for a
-/// group, or for a node that is fenced.
+/// The task of an action. The same task can have different [`ActionKind`]s: a stop is a real action
+/// on a node, but a pseudo-action for a group or on a fenced node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Task {
-    /// Something is done to a resource on its node.
+    /// An operation on a resource on its node.
     Resource(Verb),
     /// A node is fenced or unfenced.
     Fence,
-    /// A node leaves.
+    /// A node shuts down.
     Shutdown,
-    /// The history of a resource on a node goes; for those that no executor has to ask.
+    /// A resource's history on a node is deleted without involving the executor.
     Forget,
-    /// Failures are counted no more, and not shown either.
+    /// The fail count and the displayed failures are cleared.
     ClearFailures,
-    /// Nothing: others are ordered against it.
+    /// An ordering point; nothing is executed.
     Point(Point),
 }
 
 words! {
-    /// A point of a graph.
+    /// An ordering point in a graph.
     Point,
-    /// One that only its name tells.
+    /// A point identified only by its name.
     Named,
-    /// All of them are started.
+    /// All members or instances have started.
     Running = "running",
-    /// All of them are stopped.
+    /// All members or instances have stopped.
     Stopped = "stopped",
-    /// All of them are promoted.
+    /// All promotions are complete.
     Promoted = "promoted",
-    /// All of them are demoted.
+    /// All demotions are complete.
     Demoted = "demoted",
-    /// All of them have heard.
+    /// All instances have been notified.
     Notified = "notified",
-    /// It is recorded which remote nodes are in maintenance.
+    /// Records which remote nodes are in maintenance mode.
     Maintenance = "maintenance_nodes",
 }
 
 impl Task {
-    /// The task that is spelled so. Of what is known to nobody here the kind tells whether it is for an agent.
+    /// Parses a task name. For an unknown name, `kind` determines whether it is an agent action.
     #[must_use]
     pub fn read(kind: ActionKind, text: &str) -> Self {
         const CLUSTER: [Task; 4] = [
@@ -64,7 +65,7 @@ impl Task {
         }
     }
 
-    /// How it is spelled.
+    /// Returns the task's name in the exchange format.
     #[must_use]
     pub fn as_str(&self) -> &str {
         match self {
@@ -107,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_task_is_read_as_it_is_written() {
+    fn task_names_round_trip() {
         use ActionKind::{Cluster, Pseudo, Resource};
         for (kind, text, task) in [
             (Resource, "start", Task::Resource(Verb::Start)),

@@ -1,4 +1,4 @@
-//! The exchange format of transition graphs, written and read. (rules/actions §18)
+//! Serialization and parsing of the XML exchange format for transition graphs. (rules/actions §18)
 
 use thiserror::Error;
 
@@ -9,7 +9,7 @@ use super::task::Task;
 use crate::terms::{NodeName, RscId, Score, span};
 use crate::xml::Element;
 
-/// The graph as a `transition_graph` element.
+/// Serializes the graph as a `transition_graph` element.
 pub fn write(graph: &Graph) -> Element {
     let mut root = Element::new("transition_graph")
         .with("cluster-delay", &graph.cluster_delay.text)
@@ -47,7 +47,7 @@ fn synapse_element(number: usize, synapse: &Synapse, names: &Triggers<'_>) -> El
         .with_child(inputs)
 }
 
-/// Actions by number, for the names in triggers.
+/// Actions sorted by id, for looking up the names in triggers.
 struct Triggers<'g>(Vec<(ActionId, &'g Action)>);
 
 impl<'g> Triggers<'g> {
@@ -67,7 +67,7 @@ impl<'g> Triggers<'g> {
     }
 }
 
-/// What a trigger shows of an action: enough to recognise it.
+/// Returns an element with only the action's identifying attributes, as shown in a trigger.
 fn identity(action: &Action) -> Element {
     let tag = match action.kind {
         ActionKind::Resource => "rsc_op",
@@ -148,25 +148,25 @@ fn primitive_element(rsc: &RscRef) -> Element {
     element.with("type", &rsc.kind)
 }
 
-/// Why a document is no transition graph.
+/// Error from parsing a transition graph.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum ReadError {
-    /// Something else entirely.
+    /// The root element is not `transition_graph`.
     #[error(
         "find a transition graph: the document starts with `{0}` and not with `transition_graph`"
     )]
     NotAGraph(String),
-    /// A synapse must hold exactly one action.
+    /// A synapse does not contain exactly one action.
     #[error("read synapse {0}: it holds {1} actions instead of one")]
     NotOneAction(String, usize),
-    /// An attribute that an action can't be without.
+    /// A required attribute of an action is missing or invalid.
     #[error("read an action of synapse {synapse}: `{element}` has no usable `{attribute}`")]
     Attribute {
-        /// Number of the synapse.
+        /// Id of the synapse.
         synapse: String,
         /// Tag of the action.
         element: String,
-        /// What is missing or wrong.
+        /// Name of the missing or invalid attribute.
         attribute: &'static str,
     },
     /// An action of an unknown kind.
@@ -174,7 +174,7 @@ pub enum ReadError {
     Kind(String, String),
 }
 
-/// The graph that a `transition_graph` element describes.
+/// Parses a `transition_graph` element.
 pub fn read(root: &Element) -> Result<Graph, ReadError> {
     if root.tag() != "transition_graph" {
         return Err(ReadError::NotAGraph(root.tag().to_owned()));
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_is_written_again() {
+    fn graph_round_trips() {
         let graph = read(&parsed(SMALL)).expect("a graph");
         assert_eq!(print::pretty(&write(&graph)), SMALL);
         assert_eq!(graph.absent.len(), 1, "4 is no step of this graph");
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_absent_is_in_the_order_of_its_numbers() {
+    fn absent_actions_are_sorted_by_id() {
         let trigger = |id: i32| {
             format!(
                 r#"<trigger><rsc_op id="{id}" operation="stop" operation_key="a{id}_stop_0"/></trigger>"#
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn errors_name_the_invalid_element() {
         let error = read(&parsed("<cib/>")).expect_err("no graph");
         assert!(error.to_string().contains("`cib`"));
         let text = r#"<transition_graph><synapse id="7"><action_set><rsc_op id="x"/></action_set></synapse></transition_graph>"#;

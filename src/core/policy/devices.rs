@@ -1,4 +1,5 @@
-//! Fence devices as one node's fencer may use them: the first two steps of the policy and no more. // rules/cluster §16.1
+//! Determines the fence devices that a node's fencer may use. Runs only the first two steps of the
+//! policy engine. // rules/cluster §16.1
 
 use super::facts::{self, Facts};
 use super::index::{NodeIdx, RscIdx};
@@ -12,16 +13,17 @@ use crate::xml::Element;
 pub struct FenceDevice {
     /// Id of the resource, without an instance number.
     pub id: String,
-    /// Its agent: the part of `stonith:TYPE` behind the colon.
+    /// The fence agent: `TYPE` in `stonith:TYPE`.
     pub agent: String,
-    /// Parameters as they are for this node, rules evaluated, the first of a name counting.
+    /// Parameters for this node, with rules evaluated. The first value of each name wins.
     pub params: Vec<(String, String)>,
     /// Meta-attribute `provides=unfencing`.
     pub provides_unfencing: bool,
 }
 
-/// Every fence device that the node of this name may use, in the order of the configuration: of class `stonith`, not
-/// disabled, and allowed there with a score of at least 0. It need not be active anywhere. // rules/cluster §16.1
+/// Returns every fence device that the named node may use, in configuration order: class `stonith`,
+/// not disabled, and allowed on the node with a score of at least 0. The device need not be active
+/// anywhere. // rules/cluster §16.1
 #[must_use]
 pub fn fence_devices(cib: &Element, input: &Input, node: &str) -> Vec<FenceDevice> {
     let Some(cib) = about_devices(&upgrade::understood(cib)) else {
@@ -50,8 +52,9 @@ pub fn fence_devices(cib: &Element, input: &Input, node: &str) -> Vec<FenceDevic
     usable.map(|rsc| device(&facts, rsc, node)).collect()
 }
 
-/// The document without the resources that are no fence devices, and without what ran: every node reads this after each change of
-/// the configuration, however much it runs. None if there is no device.
+/// Returns the CIB without other resources and without operation history, or `None` if there is no
+/// fence device. Every node runs this after each configuration change, so it must stay cheap with
+/// many resources.
 fn about_devices(cib: &Element) -> Option<Element> {
     let is_device =
         |e: &Element| e.is("primitive") && (e.get("class") == Some("stonith") || e.has("template"));
@@ -64,7 +67,7 @@ fn about_devices(cib: &Element) -> Option<Element> {
     let configuration = few.child_mut("configuration")?;
     let resources = configuration.child_mut("resources")?;
     resources.retain_children(|e| e.is("template") || wanted(e));
-    // What is used by reference may stand in any of the others.
+    // An `id-ref` may point into any of the other resources.
     if configuration.descendants().any(|e| e.has("id-ref")) {
         return Some(cib.clone());
     }
@@ -91,7 +94,7 @@ fn device(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> FenceDevice {
     }
 }
 
-/// The resource and what it is part of, nearest first.
+/// Iterates over the resource and its ancestors, nearest first.
 fn lineage(facts: &Facts, rsc: RscIdx) -> impl Iterator<Item = RscIdx> + '_ {
     std::iter::successors(Some(rsc), |at| facts.rscs[*at].parent)
 }
@@ -105,7 +108,8 @@ fn disabled(facts: &Facts, rsc: RscIdx) -> bool {
     facts.rscs[rsc].target_role == Some(Role::Stopped)
 }
 
-/// What location constraints give a node; none where the resource may not run unless they say so, and they do not.
+/// Returns the node's score from location constraints, or `None` if the resource is opt-in and no
+/// constraint allows the node.
 fn score(
     facts: &Facts,
     wanted: &constraints::Constraints,
@@ -142,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_are_those_for_this_node() {
+    fn parameters_are_evaluated_for_the_local_node() {
         let found = devices(
             "",
             r##"<instance_attributes id="a" score="2"><rule id="r"><expression id="e" attribute="site"
@@ -164,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_device_uses_by_reference_may_stand_in_another_resource() {
+    fn device_resolves_id_ref_into_another_resource() {
         let text = r##"<cib validate-with="pacemaker-4.0"><configuration><crm_config/><nodes><node id="1" uname="h1"/></nodes>
             <resources><template id="t" class="stonith" type="fence_x"/><primitive id="f" template="t">
             <instance_attributes id-ref="a"/></primitive>
@@ -180,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_may_keep_a_device_from_this_node() {
+    fn location_rule_can_ban_a_device_from_the_node() {
         let by_rule = r##"<rsc_location id="l" rsc="f"><rule id="r" score="-INFINITY"><expression id="e"
             attribute="site" operation="eq" value="west"/></rule></rsc_location>"##;
         assert!(devices("", "", by_rule).is_empty());
@@ -189,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn an_opt_in_cluster_and_a_stopped_device() {
+    fn device_is_unusable_if_not_opted_in_or_stopped() {
         let opt_in = r##"<cluster_property_set id="o"><nvpair id="o1" name="symmetric-cluster"
             value="false"/></cluster_property_set>"##;
         assert!(devices(opt_in, "", "").is_empty());

@@ -1,4 +1,5 @@
-//! Arenas with typed indexes: a node, a resource or a colocation is a number that cannot be mixed up.
+//! Arenas with typed indexes, so that indexes of nodes, resources and colocations cannot be
+//! confused.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -6,9 +7,9 @@ use std::ops::{Index, IndexMut};
 
 /// A typed index into an [`IdxVec`].
 pub trait Idx: Copy + Eq + Ord {
-    /// From a position.
+    /// Converts from a position.
     fn from_usize(at: usize) -> Self;
-    /// To a position.
+    /// Converts to a position.
     fn to_usize(self) -> usize;
 }
 
@@ -40,7 +41,8 @@ typed_index! {
     ColIdx;
 }
 
-/// What something is called, in the order of adding. The names come from the administrator: hashing them needs no secret.
+/// An insertion-ordered map keyed by name. Names come from the administrator, so the hash needs no
+/// random seed.
 pub(crate) type ByName<K, T> = indexmap::IndexMap<K, T, foldhash::fast::FixedState>;
 
 /// A vector that is indexed by its own index type.
@@ -51,7 +53,7 @@ pub struct IdxVec<I, T> {
 }
 
 impl<I: Idx, T> IdxVec<I, T> {
-    /// An empty arena.
+    /// Creates an empty arena.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -60,7 +62,7 @@ impl<I: Idx, T> IdxVec<I, T> {
         }
     }
 
-    /// An empty arena with room for so many items.
+    /// Creates an empty arena with capacity for `room` items.
     #[must_use]
     pub fn with_capacity(room: usize) -> Self {
         Self {
@@ -69,12 +71,12 @@ impl<I: Idx, T> IdxVec<I, T> {
         }
     }
 
-    /// Makes room for so many more: a list that grows is copied again and again.
+    /// Reserves capacity for `more` items, to avoid repeated reallocation.
     pub fn reserve(&mut self, more: usize) {
         self.items.reserve(more);
     }
 
-    /// `len` items made by `make`.
+    /// Creates an arena of `len` items produced by `make`.
     pub fn from_fn(len: usize, make: impl FnMut(I) -> T) -> Self {
         Self {
             items: (0..len).map(I::from_usize).map(make).collect(),
@@ -82,52 +84,52 @@ impl<I: Idx, T> IdxVec<I, T> {
         }
     }
 
-    /// Adds an item and says where it is.
+    /// Appends an item and returns its index.
     pub fn push(&mut self, item: T) -> I {
         let at = I::from_usize(self.items.len());
         self.items.push(item);
         at
     }
 
-    /// Drops everything from this position on.
+    /// Drops all items from position `len` on.
     pub fn truncate(&mut self, len: usize) {
         self.items.truncate(len);
     }
 
-    /// How many items there are.
+    /// Returns the number of items.
     #[must_use]
     pub fn len(&self) -> usize {
         self.items.len()
     }
 
-    /// Whether there is none.
+    /// Whether the arena is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
-    /// The item, if the index is inside.
+    /// Returns the item, or `None` if the index is out of bounds.
     #[must_use]
     pub fn get(&self, at: I) -> Option<&T> {
         self.items.get(at.to_usize())
     }
 
-    /// All indexes in order.
+    /// Iterates over all indexes in order.
     pub fn indexes(&self) -> impl DoubleEndedIterator<Item = I> + ExactSizeIterator + use<I, T> {
         (0..self.items.len()).map(I::from_usize)
     }
 
-    /// All items in order.
+    /// Iterates over all items in order.
     pub fn iter(&self) -> std::slice::Iter<'_, T> {
         self.items.iter()
     }
 
-    /// All items in order, to change them.
+    /// Iterates mutably over all items in order.
     pub fn iter_mut(&mut self) -> std::slice::IterMut<'_, T> {
         self.items.iter_mut()
     }
 
-    /// All items in order with their indexes.
+    /// Iterates over all items in order, with their indexes.
     pub fn enumerate(&self) -> impl DoubleEndedIterator<Item = (I, &T)> + ExactSizeIterator {
         self.items
             .iter()

@@ -1,9 +1,10 @@
-//! The policy decides what the cluster must do next, from what is true and what is wanted.
-//! Enters: a `Cib`, and an `Input` with the time, quorum and switches of the run.
-//! Leaves: an outcome with the transition graph, scores, summary, warnings and the causes of all of them.
-//! May touch: nothing; it is a pure function.
+//! The policy engine (scheduler): computes the cluster's next actions from its state and
+//! configuration.
+//! Inputs: a `Cib`, and an `Input` with the time, quorum and settings of the run.
+//! Outputs: an outcome with the transition graph, scores, summary, warnings and their causes.
+//! Side effects: none (a pure function).
 //!
-//! Six steps, each with its own output, frozen when the next one starts:
+//! It runs in six steps, each with its own output that is immutable once the next step starts:
 //! facts -> constraints -> assign -> actions -> ordering -> emit.
 
 pub mod index;

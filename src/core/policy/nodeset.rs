@@ -1,12 +1,12 @@
-//! A set of nodes, as bits: most clusters have fewer than 64, and a set is as small as a number then.
+//! A bit set of nodes. Most clusters have fewer than 64 nodes, which fit in a single word.
 
 use super::index::{Idx, NodeIdx};
 
-/// The set. Iteration is in order of node index.
+/// A set of nodes, iterated in node index order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeSet {
     first: u64,
-    /// Nodes from 64 on.
+    /// Bits for node indexes 64 and above.
     more: Vec<u64>,
 }
 
@@ -28,7 +28,7 @@ impl NodeSet {
         *word |= bit;
     }
 
-    /// Keeps only what is in the other one, too.
+    /// Intersects this set with `other`.
     pub fn keep(&mut self, other: &Self) {
         self.first &= other.first;
         self.more.truncate(other.more.len());
@@ -37,7 +37,7 @@ impl NodeSet {
         }
     }
 
-    /// Whether the node is in it.
+    /// Whether the set contains the node.
     #[must_use]
     pub fn contains(&self, node: NodeIdx) -> bool {
         let (word, bit) = Self::place(node);
@@ -48,13 +48,13 @@ impl NodeSet {
         word & bit != 0
     }
 
-    /// Whether no node is in it.
+    /// Whether the set is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.first == 0 && self.more.iter().all(|word| *word == 0)
     }
 
-    /// All of them.
+    /// Iterates over the nodes in the set.
     pub fn iter(&self) -> impl Iterator<Item = NodeIdx> {
         let all = Self::BITS * (1 + self.more.len());
         (0..all)
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_of_any_number_are_found_again() {
+    fn set_supports_node_indexes_above_63() {
         let mut set = NodeSet::default();
         assert!(set.is_empty());
         for at in [0, 63, 64, 200, 200] {

@@ -1,7 +1,8 @@
-//! The allowed-node table A(r) of one resource (rules/placement §2.3): node -> score, probe mode, count.
+//! The allowed-node table A(r) of one resource (rules/placement §2.3): node -> score, probe mode,
+//! count.
 //!
-//! Dense: one slot per node of the cluster, empty where the node was never mentioned for this resource
-//! (such a node can't be chosen, and isn't printed).
+//! The table is dense, with one slot per cluster node. A slot is empty if the node was never added
+//! for this resource; such a node cannot be chosen and is not printed.
 
 use super::index::{Idx, NodeIdx};
 use crate::terms::Score;
@@ -12,7 +13,7 @@ pub enum Discovery {
     /// Probed everywhere.
     #[default]
     Always,
-    /// Never probed there.
+    /// Never probed on this node.
     Never,
     /// Probed only where this mode is set.
     Exclusive,
@@ -21,45 +22,46 @@ pub enum Discovery {
 /// One entry of A(r).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Entry {
-    /// How much the resource wants this node.
+    /// The resource's score on this node.
     pub score: Score,
-    /// Whether the resource is probed there.
+    /// Whether the resource is probed on this node.
     pub discovery: Discovery,
-    /// Instances assigned there, for clones and bundles (rules/placement §13.4).
+    /// Number of instances assigned to this node, for clones and bundles (rules/placement §13.4).
     pub count: u32,
 }
 
-/// The table. Iteration is in order of node index; sort by `Facts::node_order` where order shows.
+/// An allowed-node table, iterated in node index order. Sort by `Facts::node_order` where the order
+/// is observable.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeTable {
     slots: Vec<Option<Entry>>,
 }
 
 impl NodeTable {
-    /// A table without entries.
+    /// Creates an empty table.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The entry for a node, if the node was ever mentioned.
+    /// Returns the node's entry, if it has one.
     #[must_use]
     pub fn get(&self, node: NodeIdx) -> Option<&Entry> {
         self.slots.get(node.to_usize()).and_then(Option::as_ref)
     }
 
-    /// The entry for a node, to change it.
+    /// Returns the node's entry mutably.
     pub fn get_mut(&mut self, node: NodeIdx) -> Option<&mut Entry> {
         self.slots.get_mut(node.to_usize()).and_then(Option::as_mut)
     }
 
-    /// The score for a node, if the node was ever mentioned.
+    /// Returns the node's score, if it has an entry.
     #[must_use]
     pub fn score(&self, node: NodeIdx) -> Option<Score> {
         self.get(node).map(|entry| entry.score)
     }
 
-    /// Whether the node was mentioned.
+    /// Whether the node has an entry.
     #[must_use]
     pub fn contains(&self, node: NodeIdx) -> bool {
         self.get(node).is_some()
@@ -70,12 +72,13 @@ impl NodeTable {
         *self.slot(node) = Some(entry);
     }
 
-    /// Forgets the node.
+    /// Removes the node's entry.
     pub fn remove(&mut self, node: NodeIdx) -> Option<Entry> {
         self.slots.get_mut(node.to_usize()).and_then(Option::take)
     }
 
-    /// The entry, made with `score` and `discovery` if missing (rules/placement §2.3 "copy of the node").
+    /// Returns the node's entry, creating it with `score` and `discovery` if missing
+    /// (rules/placement §2.3 "copy of the node").
     pub fn or_insert(&mut self, node: NodeIdx, score: Score, discovery: Discovery) -> &mut Entry {
         self.slot(node).get_or_insert(Entry {
             score,
@@ -84,7 +87,7 @@ impl NodeTable {
         })
     }
 
-    /// Entries in order of node index.
+    /// Iterates over the entries in node index order.
     pub fn iter(&self) -> impl Iterator<Item = (NodeIdx, &Entry)> {
         self.slots
             .iter()
@@ -92,7 +95,7 @@ impl NodeTable {
             .filter_map(|(at, slot)| slot.as_ref().map(|entry| (NodeIdx::from_usize(at), entry)))
     }
 
-    /// Entries in order of node index, to change them.
+    /// Iterates mutably over the entries in node index order.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (NodeIdx, &mut Entry)> {
         self.slots
             .iter_mut()
@@ -100,19 +103,19 @@ impl NodeTable {
             .filter_map(|(at, slot)| slot.as_mut().map(|entry| (NodeIdx::from_usize(at), entry)))
     }
 
-    /// How many nodes are mentioned.
+    /// Returns the number of entries.
     #[must_use]
     pub fn len(&self) -> usize {
         self.slots.iter().flatten().count()
     }
 
-    /// Whether no node is mentioned.
+    /// Whether the table has no entries.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.slots.iter().all(Option::is_none)
     }
 
-    /// Forgets every node.
+    /// Removes all entries.
     pub fn clear(&mut self) {
         self.slots.clear();
     }

@@ -1,43 +1,45 @@
 //! A small sorted table of names and values: attributes, meta-attributes, parameters.
 //!
-//! A clone is free, and so is an empty one: most tables are copied from where they were read and never change.
+//! The table is copy-on-write, so clones and empty tables do not allocate. Most tables are copied
+//! from their source and never modified.
 
 use std::sync::Arc;
 
 pub use crate::terms::Str;
 
-/// Sorted by the bytes of the name; the order in which attributes are printed and digested.
+/// Name-value pairs sorted bytewise by name, the order in which attributes are printed and
+/// digested.
 #[derive(Debug, Clone, Default)]
 pub struct NvTable {
     entries: Option<Arc<Vec<(Str, Str)>>>,
 }
 
 impl NvTable {
-    /// An empty table.
+    /// Creates an empty table.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The value under a name.
+    /// Returns the value for a name.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
         self.find(name).ok().map(|at| &*self.pairs()[at].1)
     }
 
-    /// The value under a name, shared.
+    /// Returns the value for a name as a shared string.
     #[must_use]
     pub fn get_shared(&self, name: &str) -> Option<&Str> {
         self.find(name).ok().map(|at| &self.pairs()[at].1)
     }
 
-    /// Whether the name is there.
+    /// Whether the table contains the name.
     #[must_use]
     pub fn contains(&self, name: &str) -> bool {
         self.find(name).is_ok()
     }
 
-    /// Sets a value, replacing.
+    /// Sets a value, replacing any existing one.
     pub fn set(&mut self, name: impl AsRef<str> + Into<Str>, value: impl Into<Str>) {
         match self.find(name.as_ref()) {
             Ok(at) => self.changing()[at].1 = value.into(),
@@ -45,7 +47,7 @@ impl NvTable {
         }
     }
 
-    /// Sets several values, replacing: room is made once.
+    /// Sets several values, replacing existing ones, and reserves space only once.
     pub fn set_all<const N: usize>(&mut self, pairs: [(Str, Str); N]) {
         let mut all = Vec::with_capacity(self.len() + N);
         all.extend_from_slice(self.pairs());
@@ -55,7 +57,7 @@ impl NvTable {
         }
     }
 
-    /// Sets a value unless the name is there; says whether it was added.
+    /// Sets a value unless the name exists. Returns whether it was added.
     pub fn add(&mut self, name: impl AsRef<str> + Into<Str>, value: impl Into<Str>) -> bool {
         match self.find(name.as_ref()) {
             Ok(_) => false,
@@ -66,12 +68,12 @@ impl NvTable {
         }
     }
 
-    /// Forgets a name.
+    /// Removes a name and returns its value.
     pub fn remove(&mut self, name: &str) -> Option<Str> {
         self.find(name).ok().map(|at| self.changing().remove(at).1)
     }
 
-    /// Adds everything of another table that is missing here.
+    /// Adds the pairs of `other` whose names are missing from this table.
     pub fn add_missing(&mut self, other: &Self) {
         if self.is_empty() {
             self.entries.clone_from(&other.entries);
@@ -85,31 +87,31 @@ impl NvTable {
         }
     }
 
-    /// Takes everything of another table, replacing.
+    /// Adds all pairs of `other`, replacing existing values.
     pub fn overwrite(&mut self, other: &Self) {
         for (name, value) in other.pairs() {
             self.set(Arc::clone(name), Arc::clone(value));
         }
     }
 
-    /// Keeps what the test accepts.
+    /// Keeps only the pairs that satisfy the predicate.
     pub fn retain(&mut self, mut keep: impl FnMut(&str, &str) -> bool) {
         if self.pairs().iter().any(|(name, value)| !keep(name, value)) {
             self.changing().retain(|(name, value)| keep(name, value));
         }
     }
 
-    /// All pairs in order of names.
+    /// Iterates over all pairs in name order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
         self.pairs().iter().map(|(name, value)| (&**name, &**value))
     }
 
-    /// All pairs in order of names, to be copied at no cost.
+    /// Iterates over all pairs in name order, as cheaply cloneable strings.
     pub fn shared(&self) -> std::slice::Iter<'_, (Str, Str)> {
         self.pairs().iter()
     }
 
-    /// All pairs whose name begins with the prefix.
+    /// Iterates over the pairs whose name begins with the prefix.
     pub fn with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
         let from = self.pairs().partition_point(|(name, _)| &**name < prefix);
         self.pairs()[from..]
@@ -118,13 +120,13 @@ impl NvTable {
             .take_while(move |(name, _)| name.starts_with(prefix))
     }
 
-    /// How many names there are.
+    /// Returns the number of pairs.
     #[must_use]
     pub fn len(&self) -> usize {
         self.pairs().len()
     }
 
-    /// Whether there is no name.
+    /// Whether the table is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.pairs().is_empty()
@@ -134,7 +136,7 @@ impl NvTable {
         self.entries.as_ref().map_or(&[], |pairs| pairs.as_slice())
     }
 
-    /// The pairs, made one's own first if they are shared.
+    /// Returns the pairs mutably, copying them first if they are shared.
     fn changing(&mut self) -> &mut Vec<(Str, Str)> {
         Arc::make_mut(self.entries.get_or_insert_default())
     }
@@ -145,7 +147,7 @@ impl NvTable {
     }
 }
 
-/// Of several pairs with one name the last one counts.
+/// If a name occurs more than once, the last pair wins.
 impl FromIterator<(Str, Str)> for NvTable {
     fn from_iter<I: IntoIterator<Item = (Str, Str)>>(pairs: I) -> Self {
         let mut pairs: Vec<(Str, Str)> = pairs.into_iter().collect();
@@ -176,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_several_pairs_with_one_name_the_last_one_counts() {
+    fn last_pair_wins_for_duplicate_names() {
         let pairs = [("b", "1"), ("a", "2"), ("b", "3"), ("c", "4"), ("b", "5")];
         let table: NvTable = pairs
             .map(|(name, value)| (name.into(), value.into()))

@@ -1,14 +1,14 @@
-//! Why: the causes that travel with every score, ban, block, required action and fencing order.
+//! The causes recorded for every score, ban, block, required action and fencing action.
 
 use super::index::{NodeIdx, RscIdx};
 use super::nvtable::Str;
 use crate::graph::{ActionId, Task};
 use crate::terms::{Role, Score, Verb};
 
-/// Where something came from, in a form that can be explained to a person.
+/// The cause of a score or action, in a form that can be explained to an operator.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Cause {
-    /// A location constraint, perhaps through one of its rules.
+    /// A location constraint, possibly through one of its rules.
     Location {
         /// Id of the `rsc_location`.
         constraint: Str,
@@ -21,10 +21,10 @@ pub enum Cause {
         constraint: Str,
         /// The other resource.
         with: RscIdx,
-        /// They are to run apart from each other, not together.
+        /// Whether this is an anti-colocation.
         apart: bool,
     },
-    /// A colocation that counts for who is promoted, and not for where it runs.
+    /// A colocation that affects promotion, not location.
     PromotedWith {
         /// Id of the constraint or set.
         constraint: Str,
@@ -36,9 +36,10 @@ pub enum Cause {
         /// Id of the constraint or set.
         constraint: Str,
     },
-    /// An interleaved ordering: nothing of the other resource runs on its own node, so it may not run there either.
+    /// An interleaved ordering: the other resource has no instance on this instance's node, so this
+    /// one cannot run there either.
     Partner {
-        /// Id of the constraint or set; empty for what nobody wrote.
+        /// Id of the constraint or set; empty for an implicit constraint.
         constraint: Str,
         /// The other resource.
         with: RscIdx,
@@ -52,27 +53,27 @@ pub enum Cause {
     },
     /// A cluster option.
     Option(&'static str),
-    /// What a node has left is not enough for the resource and what must be with it.
+    /// A node's remaining capacity is insufficient for the resource and those colocated with it.
     Capacity {
-        /// The attribute of which there is too little.
+        /// The insufficient utilization attribute.
         what: Str,
-        /// So much is needed.
+        /// The required amount.
         need: i64,
-        /// So much is left.
+        /// The remaining amount.
         left: i64,
     },
     /// A meta-attribute of a resource.
     Meta {
-        /// The resource that has it.
+        /// The resource that has the attribute.
         rsc: RscIdx,
-        /// Its name.
+        /// The attribute name.
         name: &'static str,
     },
     /// The resource prefers to stay (`resource-stickiness`).
     Stickiness,
     /// The resource is not managed, so it stays where it is.
     Unmanaged,
-    /// The resource is only known from history.
+    /// The resource is no longer configured and exists only in the history.
     Removed,
     /// The `score` of the node entry.
     NodeScore,
@@ -80,7 +81,7 @@ pub enum Cause {
     Failure {
         /// The resource that failed.
         rsc: RscIdx,
-        /// Where.
+        /// The node on which it failed.
         node: NodeIdx,
         /// Operation name.
         task: Verb,
@@ -90,72 +91,72 @@ pub enum Cause {
         rc: i32,
         /// Execution status as interpreted.
         status: i32,
-        /// What the configuration or the default asks for.
+        /// The configured or default `on-fail` response.
         on_fail: &'static str,
     },
     /// Failures reached `migration-threshold`.
     Threshold {
         /// The resource that failed.
         rsc: RscIdx,
-        /// Failures counted.
+        /// The fail count.
         count: Score,
-        /// The limit.
+        /// The migration threshold.
         threshold: Score,
         /// Last failure, seconds since the epoch.
         last_failure_s: i64,
     },
-    /// Where the assignment puts it: from where to where; the scores tell why.
+    /// The placement chosen by assignment; the scores explain the choice.
     Placed {
         /// The resource.
         rsc: RscIdx,
-        /// Where it is.
+        /// The current node.
         from: Option<NodeIdx>,
-        /// Where it is to be.
+        /// The assigned node.
         to: Option<NodeIdx>,
     },
-    /// It is to have another role where it is.
+    /// The resource changes role on its current node.
     Role {
         /// The resource.
         rsc: RscIdx,
-        /// The role it has.
+        /// The current role.
         from: Role,
-        /// The role it is to have.
+        /// The next role.
         to: Role,
     },
-    /// It failed, so it is recovered.
+    /// Recovery of a failed resource.
     Recovery {
-        /// What failed.
+        /// The failed resource.
         rsc: RscIdx,
     },
-    /// A lower role has to be reached anew first.
+    /// The resource must first be restarted into a lower role.
     Restart {
         /// The resource.
         rsc: RscIdx,
     },
-    /// A live migration was left half-way.
+    /// A live migration was interrupted.
     Interrupted,
-    /// Whether it is active there is not known.
+    /// The resource's state on the node is unknown.
     Unknown,
     /// A configured operation.
     Operation {
-        /// Its id.
+        /// The operation's id.
         id: Str,
     },
-    /// A recurring operation is ended.
+    /// A recurring operation is cancelled.
     Cancelled(&'static str),
-    /// Failures are forgotten.
+    /// Failures are cleared.
     Forget(&'static str),
-    /// A node is told to leave.
+    /// A node is shutting down.
     Leaving {
         /// The node.
         node: NodeIdx,
     },
-    /// It is active where nobody can be asked.
+    /// The resource is active on an unreachable node.
     Unreachable {
         /// The resource.
         rsc: RscIdx,
     },
-    /// Active on more nodes than it may be.
+    /// The resource is active on more nodes than allowed.
     MultiplyActive {
         /// The resource.
         rsc: RscIdx,
@@ -165,52 +166,53 @@ pub enum Cause {
         /// The strategy.
         strategy: &'static str,
     },
-    /// Kept for a node that is shutting down.
+    /// The resource is locked to a node that is shutting down.
     ShutdownLock {
         /// The node.
         node: NodeIdx,
     },
     /// Resource discovery is exclusive to other nodes.
     ExclusiveDiscovery,
-    /// What the kind of resource implies: instances, bundles, connections.
+    /// Implied by the kind of resource: instances, bundles, connections.
     Implied(&'static str),
-    /// Something seen in the state of a node.
+    /// A condition of the node.
     NodeState(&'static str),
-    /// The definition differs from the one that was used.
+    /// The definition differs from the one recorded in the history.
     DefinitionChanged,
 }
 
-/// Implied for what is looked at again after it was found to have no place: what took that away was recorded before.
+/// The implied cause for a resource that is reassigned after an earlier attempt found no node. The
+/// original cause was recorded then.
 pub const NO_PLACE: &str = "no place was left for it";
 
-/// One step in the arithmetic of a resource's scores.
+/// One contribution to a resource's node scores.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Contribution {
-    /// Whose table.
+    /// The resource whose table changed.
     pub rsc: RscIdx,
-    /// Which node; all of them without.
+    /// The node; `None` means all nodes.
     pub node: Option<NodeIdx>,
-    /// What was added.
+    /// The score added.
     pub score: Score,
-    /// Why.
+    /// The cause of the contribution.
     pub cause: Cause,
 }
 
-/// Why everything is as it is.
+/// All recorded causes of a scheduler run.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Causes {
-    /// Every step in the arithmetic of scores, in the order in which it was done.
+    /// Every score contribution, in the order applied.
     pub scores: Vec<Contribution>,
     /// Actions that have a reason, in order of creation.
     pub actions: Vec<ActionCause>,
-    /// What orderings did to actions, in the order in which they did it.
+    /// The effects of orderings on actions, in the order applied.
     pub consequences: Vec<Consequence>,
-    /// What every resource begins with on a node, where that is not 0.
+    /// Non-zero base scores of nodes, which every resource starts with.
     pub nodes: Vec<(NodeIdx, Score, Cause)>,
 }
 
 impl Causes {
-    /// What was added to a resource's score on a node, in order.
+    /// Returns the contributions to a resource's score on a node, in order.
     pub fn of_score(&self, rsc: RscIdx, node: NodeIdx) -> impl Iterator<Item = &Contribution> {
         self.scores
             .iter()
@@ -218,71 +220,71 @@ impl Causes {
     }
 }
 
-/// Why an action is required, or can't be done.
+/// The causes that make an action required or unrunnable.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ActionCause {
-    /// Its number in the graph, and in the plan.
+    /// The action's id in the graph and in the plan.
     pub action: ActionId,
-    /// Has to be done.
+    /// Whether the action is required.
     pub required: bool,
-    /// Can be done.
+    /// Whether the action is runnable.
     pub runnable: bool,
-    /// Why, as the summary words it.
+    /// The reason shown in the summary.
     pub reason: Option<Str>,
-    /// Why, other than through orderings.
+    /// Causes other than orderings.
     pub causes: Vec<(Effect, Cause)>,
 }
 
-/// What happened to an action.
+/// The effect of a cause on an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
-    /// It has to be done.
+    /// The action is required.
     Required,
-    /// It can't be done.
+    /// The action is unrunnable.
     Blocked,
 }
 
-/// An action, by what it is.
+/// Describes an action by resource, node, task and interval.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Whom {
     /// Its resource, if it has one.
     pub rsc: Option<RscIdx>,
     /// Its node, if it has one.
     pub node: Option<NodeIdx>,
-    /// What it does.
+    /// The action's task.
     pub task: Task,
-    /// Between runs of a recurring one, else 0.
+    /// The interval of a recurring action, otherwise 0.
     pub interval_ms: u64,
 }
 
-/// One action follows from another.
+/// An effect that one action has on another.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Consequence {
-    /// Which action.
+    /// The affected action.
     pub action: ActionId,
-    /// What happened to it.
+    /// The effect on the action.
     pub effect: Effect,
-    /// What it follows from.
+    /// The action that caused the effect.
     pub by: ActionId,
-    /// The constraint through which it follows; none for what nobody wrote.
+    /// The constraint involved; `None` for an implicit ordering.
     pub constraint: Option<Str>,
 }
 
-/// Something wrong with the input that the run went on without.
+/// A problem in the input that did not stop the run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
-    /// The object, the trouble and the cure.
+    /// The message: object, problem and remedy.
     pub text: String,
-    /// Whether something was left out because of it.
+    /// Whether part of the configuration was ignored as a result.
     pub invalid: bool,
 }
 
-/// A line of `--show-scores` or `--show-utilization`, in the order in which the assignment came to it.
+/// A line of `--show-scores` or `--show-utilization`, produced in assignment order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ScoreLine {
-    /// What a resource gives a node (rules/placement §20.1).
+    /// A resource's score on a node (rules/placement §20.1).
     Assignment {
-        /// The word in front.
+        /// The stage name that prefixes the line.
         stage: &'static str,
         /// The resource.
         rsc: RscIdx,
@@ -291,23 +293,23 @@ pub enum ScoreLine {
         /// The score.
         score: Score,
     },
-    /// What decides who is promoted (rules/placement §20.2).
+    /// An instance's promotion score (rules/placement §20.2).
     Promotion {
         /// The instance.
         rsc: RscIdx,
-        /// Where it is; inactive without.
+        /// The instance's node; `None` if it is inactive.
         node: Option<NodeIdx>,
         /// The score.
         score: Score,
     },
-    /// What an assignment takes from a node (rules/placement §20.4).
+    /// The capacity that an assignment consumes on a node (rules/placement §20.4).
     Utilization {
         /// The resource.
         rsc: RscIdx,
         /// The node.
         node: NodeIdx,
     },
-    /// What a node has left (rules/placement §20.4).
+    /// A node's remaining capacity (rules/placement §20.4).
     Capacity {
         /// `Original` or `Remaining`.
         stage: &'static str,
@@ -319,7 +321,7 @@ pub enum ScoreLine {
 }
 
 impl ScoreLine {
-    /// Is it one of `--show-scores`? The others are of `--show-utilization`.
+    /// Whether the line belongs to `--show-scores` rather than `--show-utilization`.
     #[must_use]
     pub fn is_score(&self) -> bool {
         matches!(
@@ -328,7 +330,7 @@ impl ScoreLine {
         )
     }
 
-    /// The line as printed.
+    /// Formats the line for output.
     #[must_use]
     pub fn text(&self, facts: &super::facts::Facts) -> String {
         let id = |rsc: &RscIdx| facts.rscs[*rsc].id.as_str();

@@ -1,4 +1,4 @@
-//! The six steps, one line each, and what they leave together.
+//! Runs the six scheduler steps and combines their results.
 
 use super::actions::plan::Plan;
 use super::emit::{self, SummaryLine};
@@ -10,54 +10,55 @@ use crate::cib::upgrade;
 use crate::graph::{ActionId, Drawing, Graph};
 use crate::xml::Element;
 
-/// What the policy leaves.
+/// The result of a scheduler run.
 #[derive(Debug)]
 pub struct Outcome {
-    /// What to do, in which order.
+    /// The transition graph: the actions and their order.
     pub graph: Graph,
-    /// The same for a person, in the order in which it is printed.
+    /// The human-readable transition summary, in output order.
     pub summary: Vec<SummaryLine>,
-    /// Score and utilization lines, in the order in which the assignment came to them, if they were to be recorded.
+    /// Score and utilization lines in assignment order, if they were requested.
     pub scores: Vec<ScoreLine>,
-    /// What was wrong in the input.
+    /// Problems found in the input.
     pub warnings: Vec<Warning>,
-    /// Why.
+    /// The recorded causes of scores and actions.
     pub causes: Causes,
-    /// What was true, for display.
+    /// The input state, for display.
     pub facts: Facts,
-    /// Where everything will be: resource and node, primitives only.
+    /// The assigned node of every primitive.
     pub placed: Vec<(RscIdx, Option<NodeIdx>)>,
-    /// The plan behind the graph, with what is optional or can't be done.
+    /// The plan behind the graph, including optional and unrunnable actions.
     pub plan: Plan,
 }
 
 impl Outcome {
-    /// What an action of the plan is, by its number; nothing for a number that none has.
+    /// Describes the plan's action with this id, or returns `None` if there is none.
     #[must_use]
     pub fn whom(&self, action: ActionId) -> Option<Whom> {
         why::whom(&self.plan, action)
     }
 
-    /// The plan as a drawing; with `all`, also what is optional; with `numbers`, those of actions.
+    /// Returns a drawing of the plan. `all` includes optional actions; `numbers` adds action ids.
     #[must_use]
     pub fn drawing(&self, all: bool, numbers: bool) -> Drawing {
         emit::drawing(&self.facts, &self.plan, &self.graph, all, numbers)
     }
 }
 
-/// What the cluster must do next. A CIB of an older schema is read as the newest one would say it (`cib::upgrade`).
+/// Computes the cluster's next transition. A CIB with an older schema is interpreted as if upgraded
+/// to the newest (`cib::upgrade`).
 #[must_use]
 pub fn schedule(cib: &Element, input: &Input) -> Outcome {
     decide(facts::read(cib, input), cib, input)
 }
 
-/// The same decision, made faster with what the one before left: most of a CIB is what it was.
+/// Like `schedule`, but faster: reuses the previous run's cache for the unchanged parts of the CIB.
 #[must_use]
 pub fn schedule_again(cib: &Element, input: &Input, kept: &mut Kept) -> Outcome {
     decide(facts::read_again(cib, input, kept), cib, input)
 }
 
-/// The decision that follows from facts that were read from this CIB with this input.
+/// Computes the transition from facts that were read from this CIB with this input.
 #[must_use]
 pub fn decide(facts: Facts, cib: &Element, input: &Input) -> Outcome {
     let constraints = constraints::read(&facts, &upgrade::understood(cib));

@@ -1,5 +1,5 @@
-//! Sets of names and values for those who decide nothing: alerts and the like. The same rules and the same order as in a
-//! decision, of one set or of all sets of an element.
+//! Attribute set evaluation for components outside the scheduler, such as alerts. Uses the
+//! scheduler's rules and precedence, for one set or for all sets of an element.
 
 use super::NvTable;
 use super::facts::document::{Document, Recheck};
@@ -8,7 +8,7 @@ use super::facts::rules::{self, RuleInput};
 use crate::terms::{DateTime, HealthScores};
 use crate::xml::Element;
 
-/// A configuration at one moment.
+/// Evaluates a configuration's attribute sets at a fixed time.
 #[derive(Debug)]
 pub struct SetsAt {
     document: Document,
@@ -16,7 +16,7 @@ pub struct SetsAt {
 }
 
 impl SetsAt {
-    /// Sets and rules are followed through references below `configuration`.
+    /// Creates an evaluator that resolves references to sets and rules within `configuration`.
     #[must_use]
     pub fn new(configuration: Option<&Element>, now_s: i64, utc_offset_s: i32) -> Self {
         Self {
@@ -25,7 +25,8 @@ impl SetsAt {
         }
     }
 
-    /// What all sets of this tag in `parent` give: those with a rule only while it passes. // rules/input §4
+    /// Merges all sets with this tag in `parent`. A set with a rule applies only if the rule is
+    /// satisfied. // rules/input §4
     #[must_use]
     pub fn values(&self, parent: &Element, tag: &str) -> NvTable {
         let blocks = nvset::collect(parent, tag, &self.document, HealthScores::default(), None);
@@ -35,8 +36,8 @@ impl SetsAt {
         table
     }
 
-    /// Names and values, as written, of the first set of this tag in `parent` that has no rule or one that passes. A missing
-    /// value is empty.
+    /// Returns the configured names and values of the first set with this tag in `parent` that has
+    /// no rule or a satisfied one. A missing value is returned as empty.
     #[must_use]
     pub fn first(&self, parent: &Element, tag: &str) -> Vec<(String, String)> {
         let sets = parent.children().filter(|child| child.tag() == tag);

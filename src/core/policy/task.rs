@@ -1,12 +1,12 @@
-//! Tasks as numbers: most are one of a few fixed ones, some are what a user wrote. The policy compares them all the time; in the
-//! graph that it leaves they are what the number stands for.
+//! Interned tasks: a few fixed ones, plus user-defined names. The policy engine compares tasks
+//! constantly, so it uses numbers and converts them back when building the graph.
 
 use std::sync::Arc;
 
 use crate::graph::{self, ActionKind, Point};
 use crate::terms::Verb;
 
-/// A task of a graph, interned: comparing two is comparing two numbers.
+/// An interned graph task, compared as an integer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Task(u16);
 
@@ -47,7 +47,7 @@ tasks! {
 }
 
 impl Task {
-    /// The plain task of a completed one (`running` -> `start`), itself otherwise.
+    /// Returns the plain task for a completion (`running` -> `start`); other tasks are unchanged.
     #[must_use]
     pub fn folded(self) -> Task {
         match self {
@@ -90,11 +90,11 @@ impl Task {
     }
 }
 
-/// All tasks that anything has.
+/// The table of all interned tasks.
 #[derive(Clone, Debug)]
 pub struct Tasks {
     all: Vec<graph::Task>,
-    /// Their spellings, which many tables share.
+    /// The task names, shared by many tables.
     names: Vec<Arc<str>>,
 }
 
@@ -109,7 +109,8 @@ impl Default for Tasks {
 }
 
 impl Tasks {
-    /// The task of this name: of a resource, or a point of the graph.
+    /// Interns the task with this name, as a resource operation or an ordering point depending on
+    /// `kind`.
     pub fn named(&mut self, kind: ActionKind, text: &str) -> Task {
         if let Some(known) = self.find(text) {
             return known;
@@ -119,20 +120,20 @@ impl Tasks {
         Task((self.names.len() - 1) as u16)
     }
 
-    /// The interned form, if anything has that task.
+    /// Returns the interned task with this name, if any.
     #[must_use]
     pub fn find(&self, text: &str) -> Option<Task> {
         let at = self.names.iter().position(|name| &**name == text);
         at.map(|at| Task(at as u16))
     }
 
-    /// What it is in a graph.
+    /// Returns the graph representation of a task.
     #[must_use]
     pub fn get(&self, task: Task) -> &graph::Task {
         &self.all[task.0 as usize]
     }
 
-    /// A task's name.
+    /// Returns a task's name.
     #[must_use]
     pub fn name(&self, task: Task) -> &Arc<str> {
         &self.names[task.0 as usize]

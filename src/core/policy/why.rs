@@ -1,5 +1,5 @@
-//! The causes that steps left beside the plan, brought together: each action with what made it required or kept it from being
-//! done, as far as that still holds at the end.
+//! Combines the causes recorded by the scheduler steps: for each action, those that made it
+//! required or unrunnable and still apply to the final plan.
 
 use super::actions::plan::{ActIdx, Flags, Key, Plan, Task};
 use super::facts::Facts;
@@ -7,7 +7,7 @@ use super::report::{ActionCause, Cause, Causes, Consequence, Contribution, Effec
 use crate::graph::ActionId;
 use crate::terms::Score;
 
-/// Everything that is known about actions and nodes.
+/// Collects all causes for actions and nodes.
 pub(super) fn collect(causes: &mut Causes, facts: &Facts, plan: &Plan) {
     causes.nodes = nodes(facts);
     causes.actions = actions(facts, plan);
@@ -27,12 +27,12 @@ pub(super) fn collect(causes: &mut Causes, facts: &Facts, plan: &Plan) {
     causes.scores.extend(partless);
 }
 
-/// The number of an action in the graph counts from 1.
+/// Converts an arena index to a graph action id, which starts at 1.
 fn number(idx: ActIdx) -> ActionId {
     ActionId(idx.0 + 1)
 }
 
-/// An action of the plan by its number.
+/// Describes the plan's action with this id.
 pub(super) fn whom(plan: &Plan, action: ActionId) -> Option<Whom> {
     let at = action.0.checked_sub(1)?;
     if at as usize >= plan.len() {
@@ -65,9 +65,9 @@ fn nodes(facts: &Facts) -> Vec<(super::NodeIdx, Score, Cause)> {
     found
 }
 
-/// Actions that have to be done, or about which there is something to say.
+/// Returns the causes of all actions that are required or have a reason or cause.
 fn actions(facts: &Facts, plan: &Plan) -> Vec<ActionCause> {
-    // Notes are in the order in which they were made; sorted by action they are in one pass.
+    // Notes are in creation order; sort them by action so that one pass suffices.
     let mut notes: Vec<usize> = (0..plan.notes.len()).collect();
     notes.sort_by_key(|at| plan.notes[*at].action);
     let mut notes = notes.into_iter().map(|at| &plan.notes[at]).peekable();
@@ -91,7 +91,7 @@ fn actions(facts: &Facts, plan: &Plan) -> Vec<ActionCause> {
                 causes.push((note.effect, note.cause.clone()));
             }
         }
-        // That it is unclean says nothing where it is known why.
+        // Drop the generic "unclean" cause if a more specific one is known.
         let vague = |(_, cause): &(Effect, Cause)| *cause == Cause::NodeState("node is unclean");
         if causes.len() > 1 {
             causes.retain(|it| !vague(it));
@@ -113,7 +113,7 @@ fn actions(facts: &Facts, plan: &Plan) -> Vec<ActionCause> {
     found
 }
 
-/// What nobody asked for by itself is there for the sake of its resource.
+/// Derives a cause for a required action that has none recorded, usually from its resource.
 fn implied(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
     let it = plan.get(idx);
     match (it.rsc, it.key) {
@@ -134,7 +134,8 @@ fn implied(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
         (None, _) if it.task == Task::MAINTENANCE => {
             Cause::NodeState("the recorded maintenance state is out of date")
         }
-        // Room is made only where free capacity counts. rules/actions §8.1 rule 5
+        // These pseudo-actions exist only if the placement strategy uses capacity.
+        // rules/actions §8.1 rule 5
         (None, _) if plan.name(it.task).starts_with("load_stopped_") => {
             Cause::Option("placement-strategy")
         }
@@ -142,7 +143,7 @@ fn implied(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
     }
 }
 
-/// What followed from what, each once.
+/// Returns the effects of actions on one another, each once.
 fn consequences(plan: &Plan) -> Vec<Consequence> {
     let mut found: Vec<Consequence> = Vec::new();
     for because in &plan.because {

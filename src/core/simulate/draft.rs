@@ -1,4 +1,4 @@
-//! The copy of the CIB on which things are tried, and the few kinds of change that a simulation makes to it.
+//! The working copy of the CIB for a simulation, and the changes that a simulation can make to it.
 //! (rules/simulation §10)
 
 use std::collections::BTreeMap;
@@ -9,21 +9,24 @@ use super::forget::{forget_older, renew_digests, unite};
 use crate::terms::{FEATURE_SET, Verb};
 use crate::xml::{Element, digest, id_of};
 
-/// A CIB that is being changed.
+/// A working copy of the CIB.
 #[derive(Debug, Clone)]
 pub struct Draft {
     cib: Element,
-    /// Nodes which are touched get an entry in the configuration when they have none.
+    /// Whether a referenced node is added to the configuration if it is missing.
     pub adds_nodes: bool,
-    /// What a cluster forgets when it is told to is forgotten: what is deleted, cancelled or cleared, a guest that went with
-    /// its host, a node that leaves. crm_simulate keeps all that. (rules/simulation §10)
+    /// Whether status is removed as a real cluster would: for delete, cancel and clear actions, a
+    /// guest node lost with its host, and a node that shuts down. crm_simulate keeps all of it.
+    /// (rules/simulation §10)
     pub forgets: bool,
     now_s: i64,
-    /// By the place of the node's state. Whoever gets a state to change it may change these too: they are read anew then.
+    /// History indexes, keyed by the position of the `node_state`. Dropped and rebuilt whenever
+    /// that state is handed out for modification.
     entries: BTreeMap<usize, Entries>,
 }
 
-/// Where the resources stand in the history of a node, which may hold thousands: the first of an id, and how many have it.
+/// Index of a node's history, which may hold thousands of entries: for each id, its first position
+/// and number of occurrences.
 #[derive(Debug, Clone, Default)]
 struct Entries(BTreeMap<String, (usize, usize)>);
 
@@ -43,7 +46,7 @@ impl Entries {
         self.0.get(id).map_or(0, |(_, count)| *count)
     }
 
-    /// The first entry of this id, appended if there is none.
+    /// Returns the first entry with this id, appending one if there is none.
     fn entry<'e>(&mut self, resources: &'e mut Element, id: &str) -> &'e mut Element {
         if self.count(id) == 0 {
             resources.push(Element::new("lrm_resource").with("id", id));
@@ -56,10 +59,10 @@ impl Entries {
     }
 }
 
-/// Why a change can't be tried.
+/// Error from applying a simulated change.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum Error {
-    /// Which of them should change?
+    /// The status section has several `node_state` elements for the node.
     #[error("find the state of node {0}: the status section has several with this uname")]
     SeveralStates(String),
 }
@@ -67,34 +70,35 @@ pub enum Error {
 /// A result to be written into a node's operation history.
 #[derive(Debug, Clone)]
 pub struct History<'a> {
-    /// Id of the `lrm_resource` that is looked for first.
+    /// Id of the `lrm_resource` to look for first.
     pub entry: &'a str,
     /// Id of the resource, used in keys and for a new `lrm_resource`.
     pub rsc: &'a str,
-    /// Id of an `lrm_resource` that is taken rather than a new one: what the node calls the resource, if not by its own name.
+    /// The node's alternative name for the resource, if any. An existing `lrm_resource` with this
+    /// id is reused instead of creating one.
     pub known_as: Option<&'a str>,
     /// Class, provider and type of a new `lrm_resource`.
     pub agent: (&'a str, Option<&'a str>, &'a str),
-    /// What was done.
+    /// The operation's task.
     pub task: &'a Verb,
-    /// How often, in milliseconds.
+    /// The interval in milliseconds.
     pub interval_ms: u64,
-    /// What the agent is said to have answered.
+    /// The simulated exit status of the agent.
     pub rc: i32,
-    /// What it should have answered.
+    /// The expected exit status.
     pub target_rc: i32,
-    /// Why it failed, if it did.
+    /// The exit reason, for a failure.
     pub exit_reason: &'a str,
-    /// For notifications: `pre` or `post`, and of what.
+    /// For notifications: `pre` or `post`, and the notified operation.
     pub notify: Option<(&'a str, &'a str)>,
-    /// For migrations: from where, to where.
+    /// For migrations: the source and target nodes.
     pub migration: Option<(&'a str, &'a str)>,
     /// Parameters whose digest is recorded.
     pub parameters: Option<Vec<(&'a str, &'a str)>>,
 }
 
 impl Draft {
-    /// A copy to be changed; results are dated `now_s`.
+    /// Creates a working copy of the CIB. Results are timestamped `now_s`.
     pub fn new(cib: &Element, now_s: i64) -> Self {
         Draft {
             cib: cib.clone(),
@@ -105,22 +109,22 @@ impl Draft {
         }
     }
 
-    /// The CIB as it is now.
+    /// Returns the CIB in its current state.
     pub fn cib(&self) -> &Element {
         &self.cib
     }
 
-    /// The time that results get.
+    /// Returns the timestamp used for results.
     pub fn now_s(&self) -> i64 {
         self.now_s
     }
 
-    /// Set an attribute of the CIB itself.
+    /// Sets an attribute of the `cib` element.
     pub fn set(&mut self, name: &str, value: &str) {
         self.cib.set(name, value);
     }
 
-    /// Set a cluster property.
+    /// Sets a cluster property.
     pub fn set_property(&mut self, name: &str, value: &str) {
         let config = self
             .cib
@@ -163,7 +167,7 @@ impl Draft {
             .set("num_updates", &(updates.unwrap_or(0) + 1).to_string());
     }
 
-    /// The state of a node, made when there is none. (rules/simulation §10.5)
+    /// Returns a node's `node_state`, creating it if missing. (rules/simulation §10.5)
     pub fn node_state(&mut self, name: &str, uuid: Option<&str>) -> Result<&mut Element, Error> {
         let at = self.state_of(name, uuid)?;
         self.entries.remove(&at);
@@ -176,7 +180,7 @@ impl Draft {
             .expect("the place holds a node_state element")
     }
 
-    /// The place of a node's state, made when there is none.
+    /// Returns the position of a node's `node_state`, creating it if missing.
     fn state_of(&mut self, name: &str, uuid: Option<&str>) -> Result<usize, Error> {
         let configured = self.configured_id(name);
         let uuid = uuid
@@ -237,7 +241,7 @@ impl Draft {
         }
     }
 
-    /// A node as its membership says it is.
+    /// Sets a node's membership state.
     pub fn set_membership(&mut self, name: &str, member: bool, peer: bool) -> Result<(), Error> {
         let state = self.node_state(name, None)?;
         let word = |yes: bool, on: &'static str, off: &'static str| if yes { on } else { off };
@@ -249,7 +253,8 @@ impl Draft {
         Ok(())
     }
 
-    /// A node that is gone, with all that was known about it. (rules/simulation §10.6)
+    /// Marks a node as down and removes its history and transient attributes.
+    /// (rules/simulation §10.6)
     pub fn take_down(&mut self, name: &str, uuid: Option<&str>) -> Result<(), Error> {
         self.node_state(name, uuid)?;
         self.set_membership(name, false, false)?;
@@ -258,14 +263,14 @@ impl Draft {
         Ok(())
     }
 
-    /// Set an attribute of a ticket.
+    /// Sets an attribute of a ticket.
     pub fn set_ticket(&mut self, ticket: &str, name: &str, value: &str) {
         self.count_update();
         let tickets = self.status().child_or_new("tickets");
         child_with_id(tickets, "ticket_state", ticket).set(name, value);
     }
 
-    /// The value of a transient attribute.
+    /// Returns the value of a transient attribute.
     pub fn attribute(&self, node_name: &str, name: &str) -> Option<&str> {
         let states = self.cib.child("status")?.children_named("node_state");
         let state = states
@@ -280,7 +285,7 @@ impl Draft {
             .get("value")
     }
 
-    /// Set a transient attribute; the id of the node's state comes back.
+    /// Sets a transient attribute and returns the id of the `node_state`.
     pub fn set_attribute(
         &mut self,
         node: (&str, Option<&str>),
@@ -297,7 +302,7 @@ impl Draft {
         Ok(id)
     }
 
-    /// Write a result into the history of a node. (rules/simulation §10.3)
+    /// Writes a result into a node's history. (rules/simulation §10.3)
     pub fn record(
         &mut self,
         node: (&str, Option<&str>),
@@ -323,9 +328,9 @@ impl Draft {
                 }
             }
         }
-        // Quirk: an entry that is there twice counts as not there; the result starts a new list, which is then
-        // merged into the first of the two. Case: inc6.
-        // An instance goes by one name on one node: beside an old one a new one would be another resource.
+        // Quirk: a duplicated entry is treated as missing; the result starts a new list, which is
+        // then merged into the first of the two. Case: inc6. An instance keeps one name per node: a
+        // new entry next to an old one would be read as another resource.
         let older = history.known_as.filter(|id| entries.count(id) == 1);
         let mut history = history.clone();
         let entry = match older {
@@ -371,7 +376,8 @@ impl Draft {
 }
 
 impl History<'_> {
-    /// `reload` is recorded as the start that it replaces, unless it recurs and replaces none.
+    /// Returns the task to record. A non-recurring `reload` is recorded as the start that it
+    /// replaces.
     pub(super) fn recorded_task(&self) -> &Verb {
         match self.task {
             Verb::Reload | Verb::ReloadAgent if self.interval_ms == 0 => &Verb::Start,
@@ -429,7 +435,7 @@ impl History<'_> {
     }
 }
 
-/// Copy the operations of all further entries with this id into the first one.
+/// Copies the operations of all later entries with this id into the first one.
 pub(super) fn merge_duplicates(resources: &mut Element, id: &str) {
     let same = resources
         .children_named("lrm_resource")
@@ -444,7 +450,7 @@ pub(super) fn merge_duplicates(resources: &mut Element, id: &str) {
     }
 }
 
-/// The child with this tag and id, appended if there is none.
+/// Returns the child with this tag and id, appending one if there is none.
 fn child_with_id<'e>(parent: &'e mut Element, tag: &str, id: &str) -> &'e mut Element {
     let found = parent.nodes().iter().position(|node| {
         node.as_element()
@@ -490,7 +496,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_knows_by_an_older_name_stays_under_it() {
+    fn result_is_recorded_under_the_existing_history_name() {
         let text = ONE_NODE.replace("\"db\"", "\"db:3\"");
         let entries = |known_as| {
             let mut draft = draft(&text);
@@ -515,7 +521,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_becomes_the_last_one() {
+    fn result_replaces_the_last_operation_entry() {
         let mut draft = draft(ONE_NODE);
         draft
             .record(("n1", Some("1")), &result(&Verb::Start, 0))
@@ -556,7 +562,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fenced_node_is_forgotten() {
+    fn take_down_clears_the_node_status() {
         let mut draft = draft(ONE_NODE);
         draft.take_down("n1", Some("1")).expect("one state");
         let state = draft

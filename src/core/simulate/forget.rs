@@ -1,5 +1,7 @@
-//! What nodes and coordinators forget when a graph tells them to. crm_simulate leaves all of it where it is (rules/simulation §10.1,
-//! §10.4), so one transition looks as recorded; who plays on from there would see the same order for ever.
+//! Status cleanup that nodes and the coordinator perform for graph actions.
+//!
+//! crm_simulate skips it, so a single transition matches the recordings (rules/simulation §10.1,
+//! §10.4). A simulation that continued from there would schedule the same action forever.
 
 use super::draft::{Draft, Error, History, merge_duplicates};
 use crate::graph::{Action, RscRef};
@@ -10,14 +12,14 @@ use crate::xml::{Element, digest};
 type At<'a> = (&'a str, Option<&'a str>);
 
 impl Draft {
-    /// A guest is gone with the host that it was in, and runs nothing any more.
+    /// Clears the status of a guest node that was lost with its host.
     pub(super) fn forget_guest(&mut self, at: At<'_>) -> Result<(), Error> {
         let state = self.node_state(at.0, at.1)?;
         state.retain_children(|child| !child.is("lrm") && !child.is("transient_attributes"));
         Ok(())
     }
 
-    /// A history is deleted.
+    /// Deletes a resource's history on a node.
     pub(super) fn forget_history(&mut self, at: At<'_>, rsc: &RscRef) -> Result<(), Error> {
         for entries in entry_lists(self.node_state(at.0, at.1)?) {
             entries.retain_children(|entry| !is_entry_of(entry, rsc));
@@ -25,7 +27,7 @@ impl Draft {
         Ok(())
     }
 
-    /// A recurring operation is cancelled.
+    /// Deletes the history of a cancelled recurring operation.
     pub(super) fn forget_operation(
         &mut self,
         at: At<'_>,
@@ -45,7 +47,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Failures are counted no more, and not shown either.
+    /// Clears a resource's fail counts and recorded failures on a node.
     pub(super) fn forget_failures(&mut self, at: At<'_>, rsc: &RscRef) -> Result<(), Error> {
         let names = [Some(&rsc.id), rsc.long_id.as_ref()];
         let is_name = |name: &str| {
@@ -74,8 +76,8 @@ impl Draft {
     }
 }
 
-/// A node remembers of each operation what came of it last, by whatever id something older is written down. How it failed is
-/// kept beside it.
+/// Removes older results of the same operation, whatever their ids, since a node keeps only the
+/// latest. The last failure is kept separately.
 pub(super) fn forget_older(entry: &mut Element, result: &History<'_>, ids: &[String]) {
     entry.retain_children(|row| {
         let id = row.id().unwrap_or_default();
@@ -86,8 +88,9 @@ pub(super) fn forget_older(entry: &mut Element, result: &History<'_>, ids: &[Str
     });
 }
 
-/// Digests over a part of the parameters are of those that the operation was given, as a node records them. crm_simulate renews
-/// only the one over all, so that what was restarted for another parameter would be restarted for it again.
+/// Recomputes the restart and secure digests from the operation's parameters, as a node does.
+/// crm_simulate updates only the main digest, so a resource restarted for a parameter change would
+/// be restarted again.
 pub(super) fn renew_digests(row: &mut Element, result: &History<'_>) {
     let given = result.parameters.as_deref().unwrap_or_default();
     let parts = [
@@ -109,7 +112,8 @@ pub(super) fn renew_digests(row: &mut Element, result: &History<'_>) {
     }
 }
 
-/// A node has one history of a resource, though it may be written down in two places.
+/// Merges duplicate history entries of a resource into one, since a node has a single history per
+/// resource.
 pub(super) fn unite(resources: &mut Element, id: &str) {
     let same = resources.children().filter(|entry| entry.id() == Some(id));
     if same.count() < 2 {
@@ -161,7 +165,7 @@ mod tests {
           <lrm_resource id="other"><lrm_rsc_op id="other_last_0" operation="start" interval="0"/></lrm_resource>
         </lrm_resources></lrm></node_state></status></cib>"#;
 
-    /// The ids below the state of the node when one action is done.
+    /// Executes one action and returns the ids remaining in the node's state.
     fn left(kind: ActionKind, task: &str, interval_ms: u64, forgets: bool) -> String {
         let key = format!("db_{task}_{interval_ms}");
         let mut action = Action::new(ActionId(1), kind, Task::read(kind, task), &key);
@@ -195,7 +199,7 @@ mod tests {
     const ALL: &str = "f1 f2 f3 db db_old db_last_failure_0 db_monitor_10000 other other_last_0";
 
     #[test]
-    fn what_a_cluster_forgets_is_forgotten_only_where_that_is_wanted() {
+    fn status_is_cleaned_up_only_when_forgets_is_set() {
         use ActionKind::{Cluster, Pseudo, Resource};
         for (kind, task) in [
             (Pseudo, "stonith"),
@@ -222,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_has_one_history_of_a_resource() {
+    fn duplicate_history_entries_are_merged() {
         let twice = "<lrm_resource id=\"db\"><lrm_rsc_op id=\"x\"/></lrm_resource>";
         let text = format!("<lrm_resources>{twice}{twice}</lrm_resources>");
         let mut resources = parse(&text, &Limits::default()).expect("well-formed");
@@ -233,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_remembers_the_last_result_of_an_operation_only() {
+    fn only_the_latest_result_of_an_operation_is_kept() {
         let new = " other other_last_0";
         let with_last = ALL.replace(new, " db_last_0 other other_last_0");
         assert_eq!(left(ActionKind::Resource, "start", 0, false), with_last);

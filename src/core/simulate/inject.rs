@@ -1,5 +1,5 @@
-//! What somebody wants to try before the policy decides: nodes come and go, operations fail, tickets are granted.
-//! (rules/simulation §11)
+//! Events injected before the policy engine runs: node state changes, operation failures and ticket
+//! changes. (rules/simulation §11)
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use super::draft::{Draft, Error, History};
 use crate::policy::facts::{Facts, Rsc};
 use crate::terms::{OpKey, RscId, Verb};
 
-/// All that is to be tried at once; each kind in the order given.
+/// All events to inject; those of each kind are applied in the given order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Injections {
     /// `have-quorum`, as given.
@@ -28,14 +28,14 @@ pub struct Injections {
     pub revoke: Vec<String>,
     /// Tickets that go to standby.
     pub standby: Vec<String>,
-    /// Tickets that come back from standby.
+    /// Tickets that are reactivated from standby.
     pub activate: Vec<String>,
     /// Results of operations.
     pub ops: Vec<String>,
 }
 
 impl Injections {
-    /// Whether anything is done at all: quorum alone is not enough.
+    /// Whether there is nothing to inject. Quorum alone does not count as an injection.
     pub fn is_empty(&self) -> bool {
         let lists = [
             &self.up,
@@ -54,15 +54,15 @@ impl Injections {
 /// `RESOURCE_TASK_INTERVAL@NODE=RC`
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpSpec {
-    /// What.
+    /// The operation.
     pub key: OpKey,
-    /// Where.
+    /// The node name.
     pub node: String,
-    /// With which result.
+    /// The exit status.
     pub rc: i32,
 }
 
-/// Text that is no [`OpSpec`].
+/// Error for text that is not a valid [`OpSpec`].
 #[derive(Debug, Clone, Error, PartialEq, Eq)]
 #[error("Invalid operation spec: {text}.  Only found {fields} fields")]
 pub struct BadSpec {
@@ -112,16 +112,16 @@ pub enum Modification {
     Ticket {
         /// `Granting`, `Revoking`, `Standby`, `Activating`.
         action: &'static str,
-        /// Which.
+        /// The ticket name.
         ticket: String,
     },
     /// A result was injected.
     Spec(String),
     /// A transient attribute was set.
     Attribute {
-        /// Its name.
+        /// The attribute name.
         name: String,
-        /// Its value.
+        /// The attribute value.
         value: String,
         /// Id of the node.
         node: String,
@@ -154,7 +154,8 @@ impl fmt::Display for Modification {
     }
 }
 
-/// Make the changes. What was made comes back, and what could not be understood, as text for standard error.
+/// Applies the injections. Returns the modifications made, and messages for standard error about
+/// invalid input.
 pub fn inject(
     draft: &mut Draft,
     wanted: &Injections,
@@ -273,12 +274,12 @@ fn inject_result(
     )
 }
 
-/// Whether a resource is called so, in the configuration or in history.
+/// Whether the resource has this name in the configuration or in the history.
 pub(super) fn goes_by(rsc: &Rsc, name: &RscId) -> bool {
     rsc.id == *name || rsc.history_id.as_ref() == Some(name)
 }
 
-/// Raise the fail count of an operation: to INFINITY when one failure is enough, else by one.
+/// Increases an operation's fail count: to INFINITY if the failure is fatal, otherwise by one.
 pub(super) fn count_failure(
     draft: &mut Draft,
     node: (&str, Option<&str>),
@@ -311,7 +312,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn specs_are_read_from_the_end() {
+    fn specs_are_parsed_from_the_right() {
         let spec: OpSpec = "my_db_monitor_10000@n1=7".parse().expect("a spec");
         assert_eq!(
             (spec.key.rsc.as_str(), spec.key.interval_ms),

@@ -1,7 +1,7 @@
-//! What if: changes tried on a copy of the CIB, and a graph carried out on it without touching anything.
-//! Enters: a CIB, what the policy says about it, and what somebody wants to try.
-//! Leaves: the CIB as it would become, and every step as a value with its text.
-//! May touch: nothing; pure.
+//! Simulation: injects events into a copy of the CIB and executes a transition graph on that copy.
+//! Inputs: a CIB, the policy engine's results for it, and the events to inject.
+//! Outputs: the resulting CIB, and every step as a value with its text.
+//! Side effects: none (pure).
 
 mod draft;
 mod forget;

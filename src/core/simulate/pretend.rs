@@ -1,8 +1,8 @@
-//! A graph carried out on a copy of the CIB: every action succeeds, unless somebody wants to see it fail.
-//! (rules/simulation §9.2, §10)
+//! Simulated execution of a graph on a copy of the CIB. Every action succeeds unless a failure was
+//! requested for it. (rules/simulation §9.2, §10)
 //!
-//! Steps are looked at in passes, in the order of the graph. One whose inputs are all confirmed is done at once, so
-//! that one further down may follow in the same pass and one further up in the next.
+//! Synapses are scanned in passes, in graph order. One whose inputs are all confirmed fires
+//! immediately, so a later dependent can fire in the same pass and an earlier one in the next.
 
 use std::collections::BTreeSet;
 
@@ -12,83 +12,83 @@ use crate::graph::{Action, ActionId, ActionKind, Graph, RscRef, Task};
 use crate::policy::facts::Facts;
 use crate::terms::{OpKey, RscId, Score, Verb};
 
-/// Priority that still runs after a failure.
+/// Minimum priority of the actions that still run after a failure.
 const EVEN_AFTER_FAILURE: i32 = 1_000_000;
 
-/// Something that was done.
+/// One step of a simulated transition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// A point was passed.
+    /// A pseudo-action fired.
     Pseudo {
-        /// Its key.
+        /// The action key.
         key: String,
-        /// The node that it stands for.
+        /// The node that the pseudo-action refers to.
         node: Option<String>,
     },
-    /// An agent would have run.
+    /// A resource agent would have run.
     Resource {
-        /// Which resource, by the name that history knows.
+        /// The resource, by its name in the history.
         rsc: String,
-        /// What it would have done.
+        /// The operation.
         task: Verb,
-        /// 0 for what is done once, and for what has no interval to show.
+        /// The interval; 0 if the operation is non-recurring or has no interval to show.
         interval_ms: u64,
-        /// Where.
+        /// The node name.
         node: String,
     },
-    /// The cluster would have done something.
+    /// A cluster action would have run.
     Cluster {
-        /// What.
+        /// The action's task.
         task: Task,
-        /// For which resource.
+        /// The resource, if any.
         rsc: Option<String>,
-        /// Where.
+        /// The node name.
         node: String,
     },
     /// A node would have been fenced.
     Fencing {
-        /// Which.
+        /// The node name.
         node: String,
-        /// How: `reboot`, `off`, `on`.
+        /// The fence action: `reboot`, `off`, `on`.
         op: String,
     },
-    /// The action before was made to fail.
+    /// A failure was injected for the preceding action.
     Failed {
-        /// Its number.
+        /// The id of the failed action.
         id: ActionId,
-        /// What its agent is said to have answered.
+        /// The simulated exit status of the agent.
         rc: i32,
     },
-    /// The failure was counted.
+    /// A fail count attribute was updated for the failure.
     Counted(Modification),
 }
 
 /// How a transition ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// Everything is done, or left out because of a failure.
+    /// Every action completed or was skipped because of a failure.
     Complete,
-    /// Some steps wait for something that never happens.
+    /// Some actions wait for inputs that never complete.
     Terminated,
 }
 
-/// What carrying out a graph did.
+/// The result of executing a graph.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Executed {
-    /// What was done, in order.
+    /// The executed steps, in order.
     pub steps: Vec<Step>,
-    /// How it ended.
+    /// How the transition ended.
     pub ending: Ending,
 }
 
-/// The names under which resources are known, as of the status that the graph was made from.
+/// The resource names known in the status that the graph was computed from.
 #[derive(Debug)]
 pub struct Known<'f> {
     names: BTreeSet<&'f str>,
 }
 
 impl<'f> Known<'f> {
-    /// All ids in the configuration and in history.
+    /// Collects all resource ids in the configuration and in the history.
     pub fn of(facts: &'f Facts) -> Self {
         let ids = facts.rscs.iter().map(|rsc| rsc.id.as_str());
         let history = facts.rscs.iter().filter_map(|rsc| rsc.history_id.as_ref());
@@ -98,7 +98,7 @@ impl<'f> Known<'f> {
         }
     }
 
-    /// The name to show and to look for in history.
+    /// Returns the name to display and to look up in the history.
     fn name<'a>(&self, rsc: &'a RscRef) -> &'a RscId {
         match &rsc.long_id {
             Some(long) if !self.has(&rsc.id) && self.has(long) => long,
@@ -111,7 +111,7 @@ impl<'f> Known<'f> {
     }
 }
 
-/// Carry the graph out on the draft.
+/// Executes the graph on the draft.
 pub fn execute(
     graph: &Graph,
     draft: &mut Draft,
@@ -186,12 +186,12 @@ struct Run<'r> {
     known: &'r Known<'r>,
     failures: &'r [(String, OpSpec)],
     steps: Vec<Step>,
-    /// Below this priority nothing new begins.
+    /// Actions below this priority are no longer started.
     abort: i32,
 }
 
 impl Run<'_> {
-    /// Do one action; false when it failed.
+    /// Executes one action. Returns false if it failed.
     fn perform(&mut self, action: &Action) -> Result<bool, Error> {
         let node = action.node.as_ref().map(|node| node.name.to_string());
         match action.kind {
@@ -268,7 +268,7 @@ impl Run<'_> {
         if without_history {
             return Ok(true);
         }
-        // What runs on a remote node is written under the name of that node.
+        // Results on a remote node are recorded with that node's name as its id.
         let uuid = if action.router.is_some() {
             node.name.as_str()
         } else {
@@ -320,7 +320,7 @@ impl Run<'_> {
         Ok(failure.is_none())
     }
 
-    /// What this action takes out of the status.
+    /// Removes the status entries that this action deletes.
     fn forget(&mut self, action: &Action) -> Result<(), Error> {
         let Some(node) = &action.node else {
             return Ok(());
@@ -339,8 +339,8 @@ impl Run<'_> {
         }
     }
 
-    /// The exit status that somebody wants to see of this action, and what they call the resource: an instance of a clone has
-    /// two names, and the failure is counted under the one that was said.
+    /// Returns the resource name and exit status of the failure requested for this action, if any.
+    /// A clone instance has two names; the failure is counted under the one that the request used.
     fn wanted_failure<'a>(
         &self,
         action: &Action,
@@ -447,13 +447,13 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_for_nothing_real_ends_the_transition() {
+    fn missing_input_terminates_the_transition() {
         let graph = graph(&[(1, "start", &[9])]);
         assert_eq!(run(&graph, &[]).1, Ending::Terminated);
     }
 
     #[test]
-    fn a_failure_stops_what_follows_and_is_counted() {
+    fn failure_skips_dependents_and_updates_the_fail_count() {
         let graph = graph(&[(1, "start", &[]), (2, "monitor", &[1])]);
         let (steps, ending) = run(&graph, &["db_start_0@n1=1"]);
         assert_eq!(ending, Ending::Complete);
@@ -465,7 +465,7 @@ mod tests {
         );
     }
 
-    /// The order of steps in recorded runs, from recorded graphs.
+    /// Replays recorded graphs and compares the order of steps with the recorded runs.
     #[test]
     fn recorded_graphs_run_in_the_recorded_order() {
         let Some(cases) = crate::graph::tests_support::recorded_cases() else {
@@ -482,7 +482,7 @@ mod tests {
             let graph = crate::graph::read(&parsed("exp")).expect("a graph");
             let mut draft = Draft::new(&parsed("xml"), 0);
             let run = execute(&graph, &mut draft, &Known::of(&facts), &[]).expect("one state");
-            // Names of resources need the facts and are left out here.
+            // Resource names require the facts and are not compared here.
             let without_name = |line: &str| -> Vec<String> {
                 let words = line.trim().trim_start_matches("* ").split_whitespace();
                 let resource = line.contains("Resource action:");

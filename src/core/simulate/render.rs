@@ -1,8 +1,8 @@
-//! Steps of a simulated run as people read them. (rules/simulation §9.3)
+//! Human-readable text for the steps of a simulated transition. (rules/simulation §9.3)
 
 use super::pretend::Step;
 
-/// One line.
+/// Formats a step as one line.
 pub fn step_text(step: &Step) -> String {
     match step {
         Step::Pseudo {

@@ -1,8 +1,9 @@
-//! What ran somewhere and is started elsewhere was stopped there before, or its node was fenced. That is the promise a
-//! cluster is there for, so it is looked at once more from the status itself: nothing here knows how the policy reads it.
+//! Checks that a resource starts on a new node only after it was stopped on its previous node or
+//! that node was fenced. This is the cluster's central guarantee, so it is verified directly from
+//! the status section, independently of how the policy engine reads it.
 //!
-//! Only what is certain counts. A history that leaves room for doubt (migrations, failed starts, two entries for one thing)
-//! is for the policy to judge, and says nothing here.
+//! Only definite states are checked. Ambiguous histories (migrations, failed starts, duplicate
+//! entries for a resource) are left to the policy engine and ignored here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,16 +12,17 @@ use crate::graph::{Action, Task};
 use crate::terms::Verb;
 use crate::xml::Element;
 
-/// What may run once and is certainly active, by its id.
+/// Single-instance resources that are definitely active, keyed by id.
 pub(super) type Active<'c> = BTreeMap<&'c str, Runs<'c>>;
 
-/// Where something is active.
+/// The nodes on which a resource is active.
 pub(super) struct Runs<'c> {
     kind: Kind,
     nodes: BTreeSet<&'c str>,
 }
 
-/// Reads it from configuration and status, as far as it is about what begins to run. // rules/input §18, §21, §22
+/// Reads from the configuration and status where the resources that the graph starts are active.
+/// // rules/input §18, §21, §22
 pub(super) fn active<'c>(cib: &'c Element, index: &Index<'_>) -> Active<'c> {
     let mut active = Active::new();
     let begins: BTreeSet<&str> = index
@@ -69,7 +71,7 @@ pub(super) fn active<'c>(cib: &'c Element, index: &Index<'_>) -> Active<'c> {
     active
 }
 
-/// Whatever starts must have been stopped wherever else it is active.
+/// Requires each starting resource to be stopped first on every other node where it is active.
 pub(super) fn started_elsewhere(
     index: &Index<'_>,
     active: &Active<'_>,
@@ -93,7 +95,8 @@ pub(super) fn started_elsewhere(
             .iter()
             .filter(|node| **node != target && Some(**node) != source)
         {
-            // That a stop goes before the start, and one that only counts as done after the fencing, are other rules.
+            // Other rules check that the stop precedes the start and that an implied stop follows
+            // fencing.
             let stops = index.find(rsc, Verb::Stop);
             if stops
                 .iter()
@@ -121,11 +124,11 @@ pub(super) fn started_elsewhere(
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Presence {
-    /// In the cluster, so only a stop ends what runs there.
+    /// The node is a cluster member, so only a stop deactivates its resources.
     Member,
-    /// It should be there and is not: only fencing ends what ran there.
+    /// The node is expected to be a member but is not, so only fencing deactivates its resources.
     Lost,
-    /// Gone in order, joining, leaving, or not to be told.
+    /// The node shut down cleanly, is joining or leaving, or its state is unknown.
     Unclear,
 }
 
@@ -145,7 +148,7 @@ fn presence(state: &Element) -> Presence {
     }
 }
 
-/// The node's name, when this is its only state and it is no remote or guest node.
+/// Returns the node's name if this is its only `node_state` and it is not a remote or guest node.
 fn cluster_node<'c>(
     configuration: &'c Element,
     states: &[&'c Element],
@@ -169,15 +172,15 @@ fn cluster_node<'c>(
     (is_full && only && configured.id() == state.id() && !state.has("remote_node")).then_some(name)
 }
 
-/// Whether a lost node must be fenced before it starts elsewhere.
+/// Whether a lost node must be fenced before the resource starts elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     NeedsFencing,
-    /// No: fence devices, and what says itself what it needs (`requires`).
+    /// Fencing is not assumed: fence devices, and resources that set `requires`.
     Other,
 }
 
-/// Primitives outside of clones and bundles.
+/// Returns the primitives outside clones and bundles.
 fn run_once(configuration: &Element) -> BTreeMap<&str, Kind> {
     let says_requires = |element: &Element| {
         element
@@ -193,7 +196,7 @@ fn run_once(configuration: &Element) -> BTreeMap<&str, Kind> {
         return once;
     };
     let templates = resources.children_named("template").any(says_requires);
-    // Connections, and what runs inside of something else, go by the rules of their hosts.
+    // Connection resources and resources inside a container follow the rules of their hosts.
     let hosted = |element: &Element| {
         element.descendants().any(|e| {
             e.get("type") == Some("remote")
@@ -240,7 +243,8 @@ fn fencing_enabled(configuration: &Element) -> bool {
     })
 }
 
-/// Whether failures of some operation may count as successes: `on-fail` is `ignore`, or left to a container.
+/// Whether failures of any operation may be treated as successes: `on-fail` is `ignore` or
+/// `restart-container`.
 fn forgives(configuration: &Element) -> bool {
     let lenient = |text: Option<&str>| matches!(text, Some("ignore" | "restart-container"));
     configuration.descendants().any(|e| {
@@ -250,17 +254,17 @@ fn forgives(configuration: &Element) -> bool {
     })
 }
 
-/// An id without its instance number.
+/// Returns the id without its instance number.
 fn bare(id: &str) -> &str {
     id.split(':').next().unwrap_or_default()
 }
 
-/// Whether something runs where it did not before.
+/// Whether the action activates a resource on a node (`start` or `migrate_from`).
 fn begins(step: &Action) -> bool {
     matches!(step.task, Task::Resource(Verb::Start | Verb::MigrateFrom))
 }
 
-/// No other entry of this node is about the same thing.
+/// Whether this is the node's only history entry for the resource.
 fn is_alone(state: &Element, entry: &Element) -> bool {
     let own = entry.id().map(bare);
     let entries = state.descend(&["lrm", "lrm_resources"]);
@@ -268,7 +272,7 @@ fn is_alone(state: &Element, entry: &Element) -> bool {
     same.filter(|other| other.id().map(bare) == own).count() == 1
 }
 
-/// The last thing that says something says that it runs.
+/// Whether the latest conclusive operation shows that the resource is active.
 fn certainly_active(entry: &Element, failed_stop_counts: bool) -> bool {
     let mut rows: Vec<(i64, &Element)> = Vec::new();
     let on_node = |row: &Element| row.get("on_node").map(str::to_owned);
@@ -278,19 +282,20 @@ fn certainly_active(entry: &Element, failed_stop_counts: bool) -> bool {
         .map(on_node)
         .any(|node| Some(node) != first)
     {
-        // What was written by different versions can't be put in order. // rules/input §21
+        // Entries written by different versions cannot be ordered. // rules/input §21
         return false;
     }
     for row in entry.children_named("lrm_rsc_op") {
         let call = row.get("call-id").and_then(|text| text.parse().ok());
         match (row.get("operation"), call) {
             (Some("migrate_to" | "migrate_from"), _) | (_, None) => return false,
-            // What is pending says nothing yet.
+            // A pending operation is inconclusive.
             (_, Some(call)) if call >= 0 => rows.push((call, row)),
             _ => {}
         }
     }
-    // Nor can two rows of one id be told apart, and one without counts for nothing. // rules/input §21, §22.1
+    // Two entries with the same id are ambiguous too, and an entry without an id is ignored.
+    // // rules/input §21, §22.1
     let ids: BTreeSet<&str> = rows.iter().filter_map(|(_, row)| row.id()).collect();
     if ids.len() < rows.len() {
         return false;
@@ -307,7 +312,8 @@ fn certainly_active(entry: &Element, failed_stop_counts: bool) -> bool {
             (Some("start"), _) => is_active = false,
             (Some("stop"), Some("0" | "7")) if done => is_active = false,
             (Some("stop"), _) => is_active &= failed_stop_counts,
-            // A probe may have looked before; one that found nothing is the last word.
+            // A successful probe shows that the resource is active; a monitor that did not find it
+            // overrides earlier results.
             (Some("monitor"), Some("0")) if done && row.get("interval") == Some("0") => {
                 is_active = true;
             }
@@ -325,7 +331,7 @@ mod tests {
     use super::super::{Rule, check_against};
     use crate::xml::{Element, Limits, read::parse};
 
-    /// `db` was started on h1; what the cluster knows of h1 is given.
+    /// Builds a CIB with the given membership state of h1 and history of `db` on h1.
     fn cib(presence: &str, rows: &str) -> Element {
         let text = format!(
             r#"<cib><configuration><crm_config/><nodes><node id="1" uname="h1"/><node id="2" uname="h2"/></nodes>
@@ -348,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn what_runs_is_stopped_before_it_starts_elsewhere() {
+    fn active_resource_stops_before_starting_elsewhere() {
         let runs = cib(MEMBER, START);
         assert_eq!(rules(&runs, "1 real start db h2"), [Rule::StartedElsewhere]);
         assert_eq!(rules(&runs, "1 real start db h1"), []);
@@ -369,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_node_is_fenced_before_what_it_ran_starts_elsewhere() {
+    fn lost_node_is_fenced_before_its_resources_start_elsewhere() {
         let lost = cib(LOST, START);
         assert_eq!(rules(&lost, "1 real start db h2"), [Rule::StartedElsewhere]);
         let fenced = "1 cluster stonith h1 h1 \n 2 real start db h2";
@@ -381,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_certain_says_nothing() {
+    fn ambiguous_history_is_ignored() {
         let failed = STOP.replace("rc-code=\"0\"", "rc-code=\"1\"");
         let rows = [START, &failed].concat();
         let start = "1 real start db h2";

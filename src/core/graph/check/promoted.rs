@@ -1,4 +1,4 @@
-//! At no time more instances are promoted than may be: not at the end of the graph, and not on the way there.
+//! Checks that `promoted-max` is never exceeded, either during the transition or at its end.
 
 use std::collections::BTreeMap;
 
@@ -6,17 +6,17 @@ use super::{Index, Rule, Violation, Wanted, is_real, show, subject};
 use crate::graph::Task;
 use crate::terms::Verb;
 
-/// One promotable resource in a graph: what becomes of its instances.
+/// The promote and demote actions of one promotable resource.
 #[derive(Default)]
 struct Family {
     promotes: Vec<usize>,
     demotes: Vec<usize>,
-    /// `promoted-max`, as the promote actions say it.
+    /// `promoted-max`, as given in the promote actions.
     most: Option<usize>,
 }
 
-/// Instances that are demoted make room for those that are promoted, so they go first; and no graph promotes more than
-/// there is room for.
+/// Requires demotions to precede promotions, since they free the promoted slots, and reports a
+/// graph that promotes more than `promoted-max` instances.
 pub(super) fn promoted(index: &Index<'_>, wanted: &mut Vec<Wanted>, found: &mut Vec<Violation>) {
     let mut families: BTreeMap<&str, Family> = BTreeMap::new();
     for (at, action) in index.steps.iter().enumerate() {

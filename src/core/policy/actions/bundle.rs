@@ -1,4 +1,5 @@
-//! A bundle: each replica's parts, then ordering points over its containers. rules/actions §9.6
+//! Actions for a bundle: those of each replica's parts, then pseudo-actions around its containers.
+//! rules/actions §9.6
 
 use super::super::RscIdx;
 use super::Make;

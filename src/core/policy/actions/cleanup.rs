@@ -1,4 +1,5 @@
-//! Forgetting: history that no longer means anything, failures of what is gone, operations to cancel. rules/actions §8.8, §8.9
+//! Cleanup actions: deleting obsolete history, clearing failures of removed resources, and
+//! cancelling operations. rules/actions §8.8, §8.9
 
 use std::sync::Arc;
 
@@ -35,7 +36,8 @@ impl Make<'_> {
         );
     }
 
-    /// Ends a recurring operation; its own action becomes the cancel. rules/actions §8.8 b
+    /// Cancels a recurring operation by turning its action into a cancel action. rules/actions §8.8
+    /// b
     pub(super) fn cancel(
         &mut self,
         rsc: RscIdx,
@@ -69,7 +71,7 @@ impl Make<'_> {
         idx
     }
 
-    /// Failures of resources that are no longer configured. rules/actions §8.9
+    /// Clears the failures of resources that are no longer configured. rules/actions §8.9
     pub(super) fn clear_removed(&mut self) {
         if !self.facts.options.stop_removed_resources {
             return;

@@ -1,11 +1,12 @@
-//! A clone's own actions are ordering points around its instances' ones. rules/actions §9.3
+//! Actions for a clone: pseudo-actions that enclose the actions of its instances.
+//! rules/actions §9.3
 
 use super::super::RscIdx;
 use super::super::facts::Kind;
 use super::plan::{ActIdx, Flags, Key, Task};
 use super::{Make, notify, request};
 
-/// What the primitives of a collective are about to do.
+/// Summary of the state and scheduled actions of a collective resource's primitives.
 #[derive(Clone, Copy, Debug, Default)]
 struct Doing {
     active: bool,
@@ -23,7 +24,8 @@ impl Make<'_> {
         }
     }
 
-    /// Instances, and the collective's start, running, stop, stopped.
+    /// Creates the instances' actions and the collective's start, running, stop and stopped
+    /// pseudo-actions.
     pub(super) fn create_instances(&mut self, collective: RscIdx, instances: &[RscIdx]) {
         let mut doing = Doing::default();
         for instance in instances {
@@ -69,7 +71,7 @@ impl Make<'_> {
         }
     }
 
-    /// An ordering point of a collective.
+    /// Returns a pseudo-action of a collective resource, creating it if needed.
     pub(super) fn point(
         &mut self,
         rsc: RscIdx,

@@ -1,4 +1,5 @@
-//! Fencing: who must be fenced, whether that can be done, and its order against everything else. rules/actions §12
+//! Fencing actions: which nodes must be fenced, whether they can be, and how fencing is ordered
+//! against other actions. rules/actions §12
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use super::Make;
 use super::plan::{ActIdx, Flags, Key, Kinds, Order, Origin, Plan, Side, Task};
 use crate::terms::{FenceAction, Role, Verb};
 
-/// "Fence this node because ...": marks it; the action stays optional until the fencing phase. rules/actions §12.1
+/// Marks a node for fencing. The action stays optional until the fencing phase. rules/actions §12.1
 pub(in super::super) fn want(
     plan: &mut Plan,
     facts: &Facts,
@@ -54,7 +55,7 @@ fn fail(plan: &mut Plan, rsc: RscIdx) {
     plan.now.rscs[rsc].stop_if_failed = true;
 }
 
-/// The fencing action of a node, made if missing. rules/actions §12.2
+/// Returns a node's fencing action, creating it if needed. rules/actions §12.2
 pub(in super::super) fn action(
     plan: &mut Plan,
     facts: &Facts,
@@ -103,7 +104,8 @@ pub(in super::super) fn action(
     idx
 }
 
-/// The definitions of unfencing devices go along; a changed one asks for unfencing. rules/input §28.4
+/// Adds the digests of the unfencing devices to the action. Returns whether one changed, which
+/// requires unfencing. rules/input §28.4
 fn device_digests(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx) -> bool {
     let mut devices = Vec::new();
     for top in &facts.top {
@@ -143,7 +145,7 @@ fn device_digests(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx) ->
     changed
 }
 
-/// rules/actions §12.5
+/// Sets the action's `priority-fencing-delay`. rules/actions §12.5
 fn delay(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx, asked: bool) {
     const NAME: &str = "priority-fencing-delay";
     let configured = facts.options.priority_fencing_delay_s;
@@ -180,7 +182,7 @@ fn delay(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx, asked: bool
     plan.get_mut(idx).meta.set(NAME, seconds.to_string());
 }
 
-/// Can the node be fenced? rules/actions §12.3
+/// Whether the node can be fenced. rules/actions §12.3
 pub(in super::super) fn possible(plan: &Plan, facts: &Facts, node: NodeIdx) -> bool {
     if facts.is_guest(node) {
         let Some(host) = facts.host_container(node) else {
@@ -212,7 +214,7 @@ pub(in super::super) fn possible(plan: &Plan, facts: &Facts, node: NodeIdx) -> b
     })
 }
 
-/// Stop before unfencing before start, on each node. rules/actions §8.1 rule 4
+/// Orders stop, unfencing and start in that sequence on each node. rules/actions §8.1 rule 4
 pub(super) fn unfence_between(plan: &mut Plan, facts: &Facts, rsc: RscIdx) {
     for node in &facts.node_order {
         if !facts.rscs[rsc].allowed.contains(*node) {
@@ -244,7 +246,7 @@ pub(super) fn unfence_between(plan: &mut Plan, facts: &Facts, rsc: RscIdx) {
     }
 }
 
-/// An action that needs its node unfenced comes after that. rules/actions §12.4
+/// Orders an action after the unfencing of its node, if it requires that. rules/actions §12.4
 pub(super) fn after_unfencing(
     plan: &mut Plan,
     facts: &Facts,
@@ -272,6 +274,7 @@ pub(super) fn after_unfencing(
     }
 }
 
+/// Requires unfencing of `node`, or otherwise of every eligible node on which `device` is allowed.
 /// rules/actions §12.4b
 pub(super) fn require_unfencing(
     plan: &mut Plan,
@@ -316,7 +319,8 @@ pub(super) fn require_unfencing(
 }
 
 impl Make<'_> {
-    /// Fencing of what is lost, shutdown of what leaves, and both against everything. rules/actions §12.6
+    /// Schedules fencing of unclean nodes and shutdown of leaving nodes, and orders both against
+    /// other actions. rules/actions §12.6
     pub(super) fn fence_and_shut_down(&mut self) {
         let facts = self.facts;
         let managed = facts.top.iter().any(|top| {
@@ -382,7 +386,7 @@ impl Make<'_> {
         }
     }
 
-    /// rules/actions §12.7
+    /// Orders a fencing action against the actions of all managed resources. rules/actions §12.7
     fn against_everything(&mut self, fencing: ActIdx, target: NodeIdx) {
         for at in 0..self.place.order.len() {
             for leaf in self.plan.now.leaves(self.place.order[at]) {
@@ -458,7 +462,7 @@ impl Make<'_> {
         }
     }
 
-    /// A guest is fenced by stopping what it runs in. rules/actions §12.8
+    /// Fences a guest node by stopping its container. rules/actions §12.8
     fn fence_guest(&mut self, node: NodeIdx) {
         let facts = self.facts;
         let container = facts.host_container(node);
@@ -549,7 +553,7 @@ impl Make<'_> {
         idx
     }
 
-    /// Does the machine of a guest stop, or move?
+    /// Whether a guest node's container will stop or move.
     pub(super) fn will_stop(&self, node: NodeIdx, container: RscIdx) -> bool {
         let (there, now) = (&self.plan.now.nodes[node], &self.plan.now.rscs[container]);
         let moves = now.orig_role > Role::Stopped
@@ -559,7 +563,7 @@ impl Make<'_> {
         there.remote_reset || there.unclean || now.failed || now.next_role == Role::Stopped || moves
     }
 
-    /// Is it a remote node (with a connection of its own, not a guest)?
+    /// Whether the node is a remote node (with its own connection resource, not a guest node).
     pub(super) fn is_remote(&self, node: NodeIdx) -> bool {
         self.facts.node_kind(node) == NodeKind::Remote
     }

@@ -1,4 +1,4 @@
-//! A group's own actions are ordering points around its members' ones. rules/actions §9.1
+//! Actions for a group: pseudo-actions that enclose the actions of its members. rules/actions §9.1
 
 use super::super::RscIdx;
 use super::super::assign::tree::is_true;

@@ -1,5 +1,5 @@
-//! Live migration: two more actions, and a chain that falls apart into an ordinary move if any link breaks.
-//! rules/actions §8.6
+//! Live migration: adds `migrate_to` and `migrate_from` in a chain that falls back to an ordinary
+//! move if any link fails. rules/actions §8.6
 
 use super::super::{NodeIdx, RscIdx};
 use super::Make;

@@ -1,7 +1,7 @@
-//! Actions turn roles and nodes into what must be done, and in what order.
-//! Enters: `Facts`, `Constraints`, `Placement`.
-//! Leaves: `Plan`: actions, relations between them, and orderings that will become relations.
-//! May touch: nothing; it is pure.
+//! Action scheduling: turns assigned roles and nodes into actions and their orderings.
+//! Inputs: `Facts`, `Constraints`, `Placement`.
+//! Outputs: `Plan`: actions, relations between them, and orderings that will become relations.
+//! Side effects: none (pure).
 
 mod bundle;
 mod cleanup;
@@ -32,18 +32,20 @@ use super::report::Cause;
 use super::{NodeIdx, RscIdx};
 use plan::{ActIdx, Kinds, Plan, Side, Task};
 
-/// One run of the step: what it reads, and the plan that it makes.
+/// State of one scheduling run: its inputs and the plan being built.
 pub(super) struct Make<'a> {
     pub(super) facts: &'a Facts,
     pub(super) place: &'a Placement,
     pub(super) plan: Plan,
-    /// Definition checks that wait for the assignment: resource, history entry, operation in it.
+    /// Definition checks deferred until after assignment: resource, history entry, and operation
+    /// index in that entry.
     deferred: Vec<(RscIdx, usize, usize)>,
-    /// Why steps are required that are made now.
+    /// The cause recorded for the required actions that are currently being created.
     why: Option<Cause>,
 }
 
-/// Step 4: what must be done. With `record`, what orderings do to actions later is kept. The order of work shows in the numbers of actions. rules/actions §2
+/// Step 4: schedules the actions. With `record`, the later effects of orderings on actions are
+/// recorded. The order of the calls determines the action ids. rules/actions §2
 #[must_use]
 pub fn plan(facts: &Facts, constraints: &Constraints, place: &Placement, record: bool) -> Plan {
     let early = before_placement(facts, constraints);
@@ -71,8 +73,8 @@ pub fn plan(facts: &Facts, constraints: &Constraints, place: &Placement, record:
     make.plan
 }
 
-/// Resources and nodes as they were before anything was placed, which is when history and definitions ask for
-/// actions; tickets have had their effect by then.
+/// Returns the state of resources and nodes before assignment, with ticket effects applied. History
+/// and definition changes request their actions in this state.
 fn before_placement(facts: &Facts, constraints: &Constraints) -> Now {
     let mut now = Now::new(facts);
     for effect in &constraints.ticket_effects {
@@ -85,7 +87,8 @@ fn before_placement(facts: &Facts, constraints: &Constraints) -> Now {
 }
 
 impl Make<'_> {
-    /// From here on resources and nodes are as the assignment left them, with the marks made meanwhile.
+    /// Switches to the resource and node state after assignment, keeping the flags set in the
+    /// meantime.
     fn take_placement(&mut self) {
         let early = std::mem::replace(&mut self.plan.now, self.place.now.clone());
         for (rsc, was) in early.rscs.enumerate() {
@@ -103,7 +106,7 @@ impl Make<'_> {
         }
     }
 
-    /// The actions of a resource of any kind.
+    /// Creates the actions of a resource of any kind.
     fn create(&mut self, rsc: RscIdx) {
         match self.facts.rscs[rsc].kind {
             Kind::Primitive => self.create_primitive(rsc),
@@ -113,7 +116,7 @@ impl Make<'_> {
         }
     }
 
-    /// What lost its node in the assignment takes its actions along. rules/actions §3.6
+    /// Updates the actions of resources that lost their node during assignment. rules/actions §3.6
     fn after_placement(&mut self) {
         for rsc in self.facts.rscs.indexes() {
             if self.plan.now.rscs[rsc].dropped {
@@ -122,19 +125,19 @@ impl Make<'_> {
         }
     }
 
-    /// A new ordering, with its migration equivalents.
+    /// Adds an ordering and its live migration equivalents.
     fn order(&mut self, first: Side, then: Side, kinds: Kinds) {
         orders::add(&mut self.plan, self.facts, first, then, kinds);
     }
 
-    /// The step that was just made has to be done for what is known as the reason.
+    /// Records the current cause as the reason why the action just created is required.
     fn note_step(&mut self, step: ActIdx) {
         if let Some(cause) = self.why.clone() {
             self.plan.required_by(step, || cause);
         }
     }
 
-    /// A resource's action in the usual case.
+    /// Finds or creates a non-recurring action of a resource.
     fn ask(&mut self, rsc: RscIdx, task: Task, node: Option<NodeIdx>, optional: bool) -> ActIdx {
         request::task(&mut self.plan, self.facts, rsc, task, node, optional)
     }

@@ -1,7 +1,8 @@
-//! Notifications: instances of a clone are told before and after what any of them does. rules/actions §16
+//! Clone notifications: instances are notified before and after the actions of any instance.
+//! rules/actions §16
 //!
-//! The points (pre, confirmed-pre, post, confirmed-post) exist from the start; who is told what is only known
-//! when the graph is built.
+//! The pseudo-actions (pre, confirmed-pre, post, confirmed-post) are created up front; the
+//! recipients and the notification data are determined only when the graph is built.
 
 use std::cell::OnceCell;
 use std::sync::{Arc, LazyLock};
@@ -14,7 +15,7 @@ use super::plan::{ActIdx, Flags, Key, Kinds, NotifyPhase, Plan, Task};
 use super::request;
 use crate::terms::Role;
 
-/// The ordering points of one kind of change in one clone.
+/// The notification pseudo-actions for one task of one clone.
 #[derive(Clone, Copy, Debug)]
 pub struct Points {
     task: Task,
@@ -22,7 +23,8 @@ pub struct Points {
     post: (ActIdx, ActIdx),
 }
 
-/// Makes the points around `action` and its completion `done`. rules/actions §16.1
+/// Creates the notification pseudo-actions around `action` and its completion `done`.
+/// rules/actions §16.1
 pub(super) fn points(
     plan: &mut Plan,
     facts: &Facts,
@@ -94,7 +96,8 @@ fn post_points(
     (post, post_done)
 }
 
-/// Names of what a point says of itself; there are eight points for each clone that wants notifications.
+/// Meta attribute names of a notification pseudo-action. Shared, because each clone with
+/// notifications has eight of them.
 static SAID: LazyLock<[Str; 4]> = LazyLock::new(|| {
     [
         "notify_key_type",
@@ -105,7 +108,7 @@ static SAID: LazyLock<[Str; 4]> = LazyLock::new(|| {
     .map(Str::from)
 });
 
-/// The phase as keys and attributes spell it, shared.
+/// Returns the phase name used in keys and attributes, as a shared string.
 fn spelled(phase: NotifyPhase) -> Str {
     static ALL: LazyLock<[Str; 4]> = LazyLock::new(|| {
         use NotifyPhase::{ConfirmedPost, ConfirmedPre, Post, Pre};
@@ -162,7 +165,7 @@ fn point(
     idx
 }
 
-/// All have been told that `before` is over when `after` is announced.
+/// Orders the confirmed post-notification of `before` ahead of the pre-notification of `after`.
 pub(super) fn cross(plan: &mut Plan, rsc: RscIdx, before: Task, after: Task) {
     let of = |task: Task| {
         plan.notify
@@ -178,7 +181,7 @@ pub(super) fn cross(plan: &mut Plan, rsc: RscIdx, before: Task, after: Task) {
 }
 
 impl Make<'_> {
-    /// An instance whose stop is implied by fencing is reported to the others. rules/actions §16.5
+    /// Notifies the other instances of a stop that is implied by fencing. rules/actions §16.5
     pub(super) fn notify_after_fencing(
         &mut self,
         rsc: RscIdx,
@@ -203,7 +206,7 @@ impl Make<'_> {
     }
 }
 
-/// Who is told what, when the graph is built. rules/actions §16.2
+/// Creates a clone's notify actions and their data when the graph is built. rules/actions §16.2
 pub(in super::super) fn tell_all(
     plan: &mut Plan,
     facts: &Facts,
@@ -239,14 +242,14 @@ pub(in super::super) fn tell_all(
 
 type Entries = Vec<(RscIdx, NodeIdx)>;
 
-/// What instances are told, all of them the same. It is put into words when the first one is really told.
+/// Notification data, identical for all instances. Formatted lazily, when first needed.
 struct News<'a> {
     facts: &'a Facts,
     what: What,
     words: OnceCell<NvTable>,
 }
 
-/// What happens in a clone: who does what, and who is what, where.
+/// A clone's scheduled actions and current roles, by instance and node.
 #[derive(Default)]
 struct What {
     tasks: [Entries; 4],
@@ -273,7 +276,7 @@ impl<'a> News<'a> {
         self.words.get_or_init(|| self.what.worded(self.facts))
     }
 
-    /// The tasks that have anything to do.
+    /// Returns the tasks that have at least one scheduled action.
     fn doing(&self) -> impl Iterator<Item = Task> {
         let with = TASKS.into_iter().zip(&self.what.tasks);
         with.filter(|(_, entries)| !entries.is_empty())
@@ -399,7 +402,7 @@ fn joined<'a>(words: impl Iterator<Item = &'a str>) -> String {
     }
 }
 
-/// One primitive's part. rules/actions §16.3
+/// Creates the notifications for one primitive. rules/actions §16.3
 fn tell(plan: &mut Plan, facts: &Facts, rsc: RscIdx, points: &Points, news: &News<'_>, any: bool) {
     for at in 0..plan.of(rsc).len() {
         let idx = plan.of(rsc)[at];

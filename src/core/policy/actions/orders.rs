@@ -1,5 +1,5 @@
-//! Orderings: those that constraints bring, and those made here, each followed by what it means for a live
-//! migration. rules/actions §1.5, §8.7
+//! Orderings from constraints and from action scheduling, each followed by its live migration
+//! equivalents. rules/actions §1.5, §8.7
 
 use super::super::constraints::{Constraints, OrderEnd, OrderItem};
 use super::super::facts::Facts;
@@ -9,7 +9,7 @@ use super::plan::{ActIdx, Flags, Key, Kinds, Order, Origin, Plan, Side, Task};
 use super::{fencing, request};
 use crate::policy::constraints::GateIdx;
 
-/// All orderings of the constraints, in their order; their gates become actions.
+/// Adds all orderings from the constraints, in order. Their gates become pseudo-actions.
 pub(super) fn from_constraints(plan: &mut Plan, facts: &Facts, constraints: &Constraints) {
     let gates: IdxVec<GateIdx, ActIdx> = IdxVec::from_fn(constraints.gates.len(), |at| {
         let gate = &constraints.gates[at];
@@ -17,7 +17,7 @@ pub(super) fn from_constraints(plan: &mut Plan, facts: &Facts, constraints: &Con
         plan.get_mut(idx).min_before = gate.min_before;
         idx
     });
-    // There will be some more: for each action that recurs, and for each probe.
+    // Reserve space for later orderings: one per recurring action and per probe.
     let each = 4 + plan.now.nodes.len().min(8);
     plan.orders
         .reserve(constraints.orderings.len() + plan.now.rscs.len() * each);
@@ -43,7 +43,8 @@ pub(super) fn from_constraints(plan: &mut Plan, facts: &Facts, constraints: &Con
     }
 }
 
-/// The place of a constraint's id among the origins; ids of one constraint come one after the other.
+/// Returns the index of a constraint id in the origins. Orderings of one constraint are
+/// consecutive.
 fn origin(plan: &mut Plan, id: Option<&Str>) -> Origin {
     let Some(id) = id else {
         return Origin::default();
@@ -54,7 +55,8 @@ fn origin(plan: &mut Plan, id: Option<&Str>) -> Origin {
     Origin(u32::try_from(plan.origins.len() - 1).unwrap_or(0))
 }
 
-/// What leaves a node makes room before what comes. rules/actions §8.1 rule 5
+/// Orders stops on a node before starts on it, so that capacity is freed first. rules/actions §8.1
+/// rule 5
 fn load(plan: &mut Plan, facts: &Facts, rsc: RscIdx) {
     let stopped = |plan: &mut Plan, node| {
         let idx = request::named(plan, &format!("load_stopped_{}", facts.nodes[node].name));
@@ -88,7 +90,7 @@ fn load(plan: &mut Plan, facts: &Facts, rsc: RscIdx) {
     }
 }
 
-/// A new ordering, with its migration equivalents.
+/// Adds an ordering and its live migration equivalents.
 pub(super) fn add(plan: &mut Plan, facts: &Facts, first: Side, then: Side, kinds: Kinds) {
     let filled = |side: Side| match side {
         Side::Action(idx) => {

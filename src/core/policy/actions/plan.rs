@@ -1,8 +1,9 @@
-//! The arena of actions and relations, and the only maker of either. An action is what must (or may) be done,
-//! a relation says what doing one means for another. Everything is an index, so that the propagation of
-//! `ordering` can walk in circles without owning anything.
+//! The arena of actions and relations, and the only place where either is created. An action is
+//! required or optional work; a relation defines how one action affects another. Everything is
+//! referenced by index, so that propagation in `ordering` can follow cycles without ownership
+//! problems.
 //!
-//! Lists are kept oldest first and read from the back where the field says "newest first".
+//! Lists are stored oldest first, and read in reverse where documented as "newest first".
 
 use std::sync::{Arc, LazyLock};
 
@@ -17,25 +18,25 @@ use crate::graph::{self, ActionKind};
 use crate::terms::FenceAction;
 
 crate::typed_index! {
-    /// An action's place in the arena.
+    /// Index of an action in the arena.
     ActIdx;
 }
 
-/// When a notification is sent, relative to what it tells of.
+/// When a notification is sent, relative to the action it reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NotifyPhase {
-    /// Before.
+    /// Before the action.
     Pre,
-    /// All have been told, before.
+    /// All pre-notifications are complete.
     ConfirmedPre,
-    /// After.
+    /// After the action.
     Post,
-    /// All have been told, after.
+    /// All post-notifications are complete.
     ConfirmedPost,
 }
 
 impl NotifyPhase {
-    /// As keys and attributes spell it.
+    /// Returns the phase name used in keys and attributes.
     #[must_use]
     pub fn text(self) -> &'static str {
         match self {
@@ -47,90 +48,90 @@ impl NotifyPhase {
     }
 }
 
-/// What identifies an action beside its resource and node.
+/// Identifies an action, together with its resource and node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Key {
-    /// `RSC_TASK_INTERVAL`, or the bare name of an action without resource.
+    /// `RSC_TASK_INTERVAL`, or just the name for an action without a resource.
     Op(Task, u64),
     /// `RSC_PHASE_notify_TASK_0`
     Notify(NotifyPhase, Task),
 }
 
 impl Key {
-    /// A key without interval.
+    /// Returns the key of a non-recurring task.
     #[must_use]
     pub fn of(task: Task) -> Key {
         Key::Op(task, 0)
     }
 
-    /// Is this `RSC_TASK_0`?
+    /// Whether this key is `RSC_TASK_0`.
     #[must_use]
     pub fn is(self, task: Task) -> bool {
         self == Key::Op(task, 0)
     }
 }
 
-/// What an action is allowed to be, each a bit. rules/actions §1.3
+/// Bit flags of an action. rules/actions §1.3
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Flags(u16);
 
 impl Flags {
-    /// Need not be done.
+    /// The action is not required.
     pub const OPTIONAL: Flags = Flags(1);
-    /// Can be done.
+    /// The action can be executed.
     pub const RUNNABLE: Flags = Flags(2);
-    /// An ordering point: nothing is executed.
+    /// A pseudo-action: an ordering point that executes nothing.
     pub const PSEUDO: Flags = Flags(4);
     /// Can be part of a live migration.
     pub const MIGRATABLE: Flags = Flags(8);
-    /// In the graph even when optional.
+    /// Included in the graph even when optional.
     pub const SHOW_ALWAYS: Flags = Flags(16);
     /// A stop that cleans up a dangling migration.
     pub const MIGRATION_ABORT: Flags = Flags(32);
-    /// A recurring operation to issue again although it is active.
+    /// A recurring operation to reschedule even though it is active.
     pub const RESCHEDULE: Flags = Flags(64);
-    /// Executed by the coordinator: the node's state does not matter.
+    /// Executed by the coordinator, regardless of the node's state.
     pub const DC_SIDE: Flags = Flags(128);
-    /// In the graph already.
+    /// Already added to the graph.
     pub const GRAPHED: Flags = Flags(256);
-    /// Loop guard.
+    /// Set while the action is being visited, to detect cycles.
     pub const VISITING: Flags = Flags(512);
-    /// The inputs have been merged for printing.
+    /// The inputs have been merged for output.
     pub const MERGED: Flags = Flags(1024);
 
-    /// All of these set?
+    /// Whether all of `bits` are set.
     #[must_use]
     pub fn has(self, bits: Flags) -> bool {
         self.0 & bits.0 == bits.0
     }
-    /// These as well.
+    /// Sets `bits`.
     pub fn set(&mut self, bits: Flags) {
         self.0 |= bits.0;
     }
-    /// Without these.
+    /// Clears `bits`.
     pub fn clear(&mut self, bits: Flags) {
         self.0 &= !bits.0;
     }
-    /// Set or clear by `on`.
+    /// Sets `bits` if `on` is true, otherwise clears them.
     pub fn put(&mut self, bits: Flags, on: bool) {
         if on { self.set(bits) } else { self.clear(bits) }
     }
-    /// Both.
+    /// Returns the union of both flag sets.
     #[must_use]
     pub const fn and(self, other: Flags) -> Flags {
         Flags(self.0 | other.0)
     }
-    /// Only these of it.
+    /// Returns the intersection with `bits`.
     #[must_use]
     pub fn only(self, bits: Flags) -> Flags {
         Flags(self.0 & bits.0)
     }
-    /// Has to be done.
+    /// Whether the action is required.
     #[must_use]
     pub fn required(self) -> bool {
         !self.has(Flags::OPTIONAL)
     }
-    /// Can be done.
+    /// Whether the action is runnable.
     #[must_use]
     pub fn runnable(self) -> bool {
         self.has(Flags::RUNNABLE)
@@ -144,94 +145,94 @@ impl std::ops::BitOr for Flags {
     }
 }
 
-/// A relation as its `then` action sees it; `made` is what it was created with.
+/// A relation as stored on its `then` action. `made` holds the kinds it was created with.
 #[derive(Clone, Copy, Debug)]
 pub struct Input {
-    /// What comes first.
+    /// The preceding action.
     pub first: ActIdx,
-    /// What holds now.
+    /// The kinds that currently apply.
     pub kinds: Kinds,
     made: Kinds,
-    /// The constraint it came from.
+    /// The constraint that the relation came from.
     pub origin: Origin,
 }
 
-/// A constraint that an ordering came from, by its place in `Plan::origins`; 0 is none.
+/// The constraint that an ordering came from, as an index into `Plan::origins`; 0 means none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Origin(pub u32);
 
-/// Why an action may no longer be what it was: another one, through an ordering.
+/// Records that an action lost a flag because of another action, through an ordering.
 #[derive(Clone, Copy, Debug)]
 pub struct Because {
-    /// What changed.
+    /// The action that changed.
     pub action: ActIdx,
-    /// Which flag it lost.
+    /// The flag it lost.
     pub lost: Flags,
-    /// Because of what.
+    /// The action that caused the change.
     pub by: ActIdx,
-    /// Through which constraint.
+    /// The constraint that the ordering came from.
     pub origin: Origin,
 }
 
-/// One thing to do. rules/actions §1.1
+/// A scheduled action. rules/actions §1.1
 #[derive(Clone, Debug)]
 pub struct Action {
-    /// What is done.
+    /// The task to perform.
     pub task: Task,
-    /// How it is found again.
+    /// The lookup key.
     pub key: Key,
-    /// For which resource.
+    /// The resource, if any.
     pub rsc: Option<RscIdx>,
-    /// Where.
+    /// The node, if any.
     pub node: Option<NodeIdx>,
     /// Index of the configured operation, if any.
     pub op: Option<usize>,
-    /// What goes to the agent as `CRM_meta_*`.
+    /// Meta attributes, passed to the agent as `CRM_meta_*`.
     pub meta: NvTable,
     /// Instance attributes of the operation.
     pub extra: NvTable,
-    /// Were `extra` read?
+    /// Whether `extra` has been read.
     pub extra_read: bool,
-    /// What must be so before it may run.
+    /// The prerequisite for running the action.
     pub needs: Needs,
-    /// Higher goes first.
+    /// Higher priorities run first.
     pub priority: i32,
-    /// Why, for the summary.
+    /// The reason shown in the transition summary.
     pub reason: Option<Arc<str>>,
-    /// What is cancelled, for a cancel.
+    /// For a cancel action, the task being cancelled.
     pub cancels: Option<Task>,
-    /// How many runnable predecessors it needs.
+    /// Minimum number of runnable predecessors.
     pub min_before: u32,
-    /// How many it has.
+    /// Current number of runnable predecessors.
     pub count_before: u32,
-    /// What it may be.
+    /// The action's flags.
     pub flags: Flags,
-    /// What comes before, oldest first.
+    /// Incoming relations, oldest first.
     pub ins: Vec<Input>,
-    /// What comes after, oldest first.
+    /// Outgoing relations, oldest first.
     pub outs: Vec<(ActIdx, Kinds)>,
 }
 
-/// What an agent is to find that does not find its resource started.
+/// The expected result of a monitor, when it is not plain success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {
-    /// It does not run (7).
+    /// Not running (exit code 7).
     NotRunning,
-    /// It is promoted (8).
+    /// Promoted (exit code 8).
     Promoted,
 }
 
 impl Action {
-    /// Whether it lets a node back in.
+    /// Whether this action unfences a node.
     #[must_use]
     pub fn unfences(&self) -> bool {
         self.task == Task::FENCE
             && self.meta.get("stonith_action") == Some(FenceAction::On.as_str())
     }
 
-    /// With which code the agent is to end, which is not 0.
+    /// Sets the expected non-zero exit code of the agent.
     pub fn expect(&mut self, code: Expected) {
-        /// The name, and what is said under it: there are many probes.
+        /// The attribute name and its values, shared because there are many probes.
         static WORDS: LazyLock<[Str; 3]> =
             LazyLock::new(|| ["op_target_rc", "7", "8"].map(Str::from));
         let [name, not_running, promoted] = &*WORDS;
@@ -241,27 +242,27 @@ impl Action {
         };
         self.meta.set(Str::clone(name), Str::clone(code));
     }
-    /// Has to be done.
+    /// Whether the action is required.
     #[must_use]
     pub fn required(&self) -> bool {
         self.flags.required()
     }
-    /// Can be done.
+    /// Whether the action is runnable.
     #[must_use]
     pub fn runnable(&self) -> bool {
         self.flags.runnable()
     }
-    /// Nothing is executed.
+    /// Whether this is a pseudo-action.
     #[must_use]
     pub fn pseudo(&self) -> bool {
         self.flags.has(Flags::PSEUDO)
     }
-    /// Part of a possible live migration.
+    /// Whether the action can be part of a live migration.
     #[must_use]
     pub fn migratable(&self) -> bool {
         self.flags.has(Flags::MIGRATABLE)
     }
-    /// The interval of a recurring operation, else 0.
+    /// Returns the interval of a recurring operation, otherwise 0.
     #[must_use]
     pub fn interval_ms(&self) -> u64 {
         match self.key {
@@ -274,81 +275,85 @@ impl Action {
 /// One side of an ordering that is not yet a relation.
 #[derive(Clone, Copy, Debug)]
 pub enum Side {
-    /// Exactly this action.
+    /// One specific action.
     Action(ActIdx),
     /// All of a resource's actions with this key.
     Of(RscIdx, Key),
 }
 
 impl Side {
-    /// All of `rsc`'s actions `task`.
+    /// Returns the side matching all actions of `rsc` for `task`.
     #[must_use]
     pub fn task(rsc: RscIdx, task: Task) -> Side {
         Side::Of(rsc, Key::of(task))
     }
-    /// All of `rsc`'s actions with `key`.
+    /// Returns the side matching all actions of `rsc` with `key`.
     #[must_use]
     pub fn key(rsc: RscIdx, key: Key) -> Side {
         Side::Of(rsc, key)
     }
-    /// Exactly this action.
+    /// Returns the side matching one specific action.
     #[must_use]
     pub fn action(action: ActIdx) -> Side {
         Side::Action(action)
     }
 }
 
-/// An ordering between what two resources (or actions) will do; becomes relations in `ordering::expand`. rules/actions §1.5
+/// An ordering between the actions of two resources (or two actions); `ordering::expand` turns it
+/// into relations. rules/actions §1.5
 #[derive(Clone, Copy, Debug)]
 pub struct Order {
-    /// What comes first.
+    /// The earlier side.
     pub first: Side,
-    /// What comes then.
+    /// The later side.
     pub then: Side,
-    /// What it means.
+    /// The semantics of the ordering.
     pub kinds: Kinds,
-    /// The constraint it came from.
+    /// The constraint that the ordering came from.
     pub origin: Origin,
 }
 
-/// All actions, all relations, and what changed about resources and nodes while they were made.
+/// All actions and relations, and the resource and node state as updated while they were created.
 #[derive(Clone, Debug)]
 pub struct Plan {
     actions: IdxVec<ActIdx, Action>,
-    /// Their keys, which never change, once more: what is looked for most is close together.
+    /// A copy of the actions' immutable keys, stored contiguously for fast lookup.
     keys: IdxVec<ActIdx, Key>,
     by_rsc: IdxVec<RscIdx, Vec<ActIdx>>,
     loose: Vec<ActIdx>,
     tasks: Tasks,
-    /// Orderings waiting to become relations, in order of creation.
+    /// Orderings not yet expanded into relations, in creation order.
     pub orders: Vec<Order>,
-    /// Resources and nodes as they are now.
+    /// The current state of resources and nodes.
     pub now: Now,
-    /// The notification points of clones.
+    /// The notification pseudo-actions of clones.
     pub notify: Vec<(RscIdx, super::notify::Points)>,
-    /// Nodes that probing took from a clone's table.
+    /// Nodes that probe scheduling removed from a clone's allowed nodes.
     pub unlisted: Vec<(RscIdx, NodeIdx)>,
     /// Ids of constraints that orderings came from; the first is empty.
     pub origins: Vec<Str>,
-    /// What orderings did to actions, in order, when that is recorded.
+    /// The effects of orderings on actions, in order. Filled only when recording.
     pub because: Vec<Because>,
-    /// What made actions required or kept them from being done, in order, when that is recorded.
+    /// The causes that made actions required or unrunnable, in order. Filled only when recording.
     pub notes: Vec<super::why::Note>,
-    /// Instances that lost their node because they have no partner there, the other resource, and the ordering; when recorded.
+    /// Instances unassigned for lack of a matching instance on their node, with the other resource
+    /// and the ordering's origin. Filled only when recording.
     pub partless: Vec<(RscIdx, RscIdx, Origin)>,
-    /// Record it?
+    /// Whether to record causes.
     pub record: bool,
-    /// Contradictory orderings: propagation was stopped.
+    /// Whether propagation was stopped because of contradictory orderings.
     pub unsettled: bool,
-    /// Changes of parameters that count for nothing, since only private ones differ. (rules/actions §6.2)
+    /// Parameter changes that are ignored because only private parameters differ.
+    /// (rules/actions §6.2)
     pub private_changes: Vec<String>,
 }
 
-/// About so many actions a resource has, and a probe on each node: a list that grows is copied again and again.
+/// Estimated number of actions per resource, besides one probe per node. Used to preallocate and
+/// avoid repeated copying.
 const ACTIONS_EACH: usize = 5;
 
 impl Plan {
-    /// Nothing planned yet.
+    /// Creates an empty plan.
     #[must_use]
     pub fn new(now: Now, tasks: Tasks) -> Plan {
         let by_rsc = IdxVec::from_fn(now.rscs.len(), |_| Vec::new());
@@ -373,35 +378,35 @@ impl Plan {
         }
     }
 
-    /// What is done to a resource, by its name.
+    /// Interns the name of a resource task.
     pub fn task(&mut self, text: &str) -> Task {
         self.tasks.named(ActionKind::Resource, text)
     }
 
-    /// What is done to no resource, by its name.
+    /// Interns the name of a task that has no resource.
     pub fn point(&mut self, text: &str) -> Task {
         self.tasks.named(ActionKind::Pseudo, text)
     }
 
-    /// The interned form, if anything has that task.
+    /// Returns the interned task with this name, if any.
     #[must_use]
     pub fn find_task(&self, text: &str) -> Option<Task> {
         self.tasks.find(text)
     }
 
-    /// What a task is in a graph.
+    /// Returns the graph representation of a task.
     #[must_use]
     pub fn graph_task(&self, task: Task) -> &graph::Task {
         self.tasks.get(task)
     }
 
-    /// A task's name.
+    /// Returns a task's name.
     #[must_use]
     pub fn name(&self, task: Task) -> &Arc<str> {
         self.tasks.name(task)
     }
 
-    /// The one maker of actions.
+    /// Creates an action. This is the only place where actions are created.
     pub fn new_action(
         &mut self,
         task: Task,
@@ -437,61 +442,62 @@ impl Plan {
         idx
     }
 
-    /// The keys of all actions, oldest first.
+    /// Returns the keys of all actions, oldest first.
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
         self.keys.iter()
     }
-    /// An action.
+    /// Returns the action at `idx`.
     #[must_use]
     pub fn get(&self, idx: ActIdx) -> &Action {
         &self.actions[idx]
     }
-    /// An action, to change.
+    /// Returns the action at `idx` mutably.
     pub fn get_mut(&mut self, idx: ActIdx) -> &mut Action {
         &mut self.actions[idx]
     }
-    /// How many there are.
+    /// Returns the number of actions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.actions.len()
     }
-    /// Nothing planned?
+    /// Whether the plan has no actions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.actions.is_empty()
     }
-    /// All, newest first.
+    /// Iterates over all actions, newest first.
     pub fn newest_first(&self) -> impl Iterator<Item = ActIdx> + use<> {
         (0..self.actions.len() as u32).rev().map(ActIdx)
     }
-    /// All, oldest first.
+    /// Iterates over all actions, oldest first.
     pub fn oldest_first(&self) -> impl Iterator<Item = ActIdx> + use<> {
         (0..self.actions.len() as u32).map(ActIdx)
     }
-    /// How many have to be done, or would have to if they could.
+    /// Returns the number of required actions, including unrunnable ones.
     pub fn required(&self) -> usize {
         let all = self.actions.iter();
         all.filter(|it| it.flags.required()).count()
     }
-    /// A resource's own actions, oldest first.
+    /// Returns a resource's own actions, oldest first.
     #[must_use]
     pub fn of(&self, rsc: RscIdx) -> &[ActIdx] {
         &self.by_rsc[rsc]
     }
-    /// Those without resource, oldest first.
+    /// Returns the actions without a resource, oldest first.
     #[must_use]
     pub fn loose(&self) -> &[ActIdx] {
         &self.loose
     }
 
-    /// All of a resource's actions with that key, oldest first.
+    /// Returns all of a resource's actions with this key, oldest first.
     #[must_use]
     pub fn with_key(&self, rsc: RscIdx, key: Key) -> Vec<ActIdx> {
         let own = self.of(rsc).iter().copied();
         own.filter(|idx| self.keys[*idx] == key).collect()
     }
 
-    /// The oldest of a resource's actions with that key from a position among its actions on, and the position behind it.
+    /// Returns the resource's oldest action with this key at or after position `from`, and the
+    /// position after it.
     #[must_use]
     pub fn next_with_key(&self, rsc: RscIdx, key: Key, from: usize) -> Option<(ActIdx, usize)> {
         let rest = self.of(rsc).iter().enumerate().skip(from);
@@ -499,7 +505,8 @@ impl Plan {
         same.next().map(|(at, idx)| (*idx, at + 1))
     }
 
-    /// All of a resource's actions with that key on `node`; those without node adopt it. rules/actions §3.2
+    /// Returns all of a resource's actions with this key on `node`. Actions without a node are
+    /// assigned to it. rules/actions §3.2
     pub fn with_key_on(&mut self, rsc: RscIdx, key: Key, node: NodeIdx) -> Vec<ActIdx> {
         let mut found = Vec::new();
         for at in 0..self.by_rsc[rsc].len() {
@@ -518,7 +525,8 @@ impl Plan {
         found
     }
 
-    /// The oldest with that key on `node` (adopting it), without node restriction if there is none.
+    /// Returns the oldest action with this key on `node`, or on any node if `node` is `None`. An
+    /// action without a node is assigned to `node`.
     pub fn oldest(&mut self, rsc: RscIdx, key: Key, node: Option<NodeIdx>) -> Option<ActIdx> {
         for at in 0..self.by_rsc[rsc].len() {
             let idx = self.by_rsc[rsc][at];
@@ -541,7 +549,7 @@ impl Plan {
         None
     }
 
-    /// The newest with that task, on that node if one is given. rules/actions §2 (d)
+    /// Returns the newest action for this task, restricted to `node` if given. rules/actions §2 (d)
     #[must_use]
     pub fn newest(&self, rsc: RscIdx, task: Task, node: Option<NodeIdx>) -> Option<ActIdx> {
         self.of(rsc).iter().rev().copied().find(|idx| {
@@ -550,7 +558,7 @@ impl Plan {
         })
     }
 
-    /// The newest with that key.
+    /// Returns the resource's newest action with this key.
     #[must_use]
     pub fn newest_key(&self, rsc: RscIdx, key: Key) -> Option<ActIdx> {
         self.of(rsc)
@@ -560,7 +568,7 @@ impl Plan {
             .find(|idx| self.keys[*idx] == key)
     }
 
-    /// One without resource, by name.
+    /// Finds an action without a resource by name.
     #[must_use]
     pub fn named(&self, name: Task) -> Option<ActIdx> {
         self.loose
@@ -569,12 +577,13 @@ impl Plan {
             .find(|idx| self.keys[*idx].is(name))
     }
 
-    /// The one maker of relations: nothing if one with intersecting kinds exists. rules/actions §1.4
+    /// Creates a relation unless one with overlapping kinds exists. All relations are created this
+    /// way. rules/actions §1.4
     pub fn relate(&mut self, first: ActIdx, then: ActIdx, kinds: Kinds) -> bool {
         self.relate_for(first, then, kinds, Origin::default())
     }
 
-    /// The same, remembering the constraint that it comes from.
+    /// Like `relate`, but records the constraint that the relation comes from.
     pub fn relate_for(
         &mut self,
         first: ActIdx,
@@ -582,7 +591,8 @@ impl Plan {
         kinds: Kinds,
         origin: Origin,
     ) -> bool {
-        // A node that is configured twice has one fencing; nothing waits for itself.
+        // A node that is configured twice has a single fencing action, which must not wait for
+        // itself.
         if kinds == Kinds::NONE || first == then {
             return false;
         }
@@ -606,7 +616,8 @@ impl Plan {
         true
     }
 
-    /// The inputs of an action with the same first joined, ascending by first. rules/actions §17.2
+    /// Sorts an action's inputs by `first` and merges those with the same `first`.
+    /// rules/actions §17.2
     pub fn merge_inputs(&mut self, idx: ActIdx) {
         if self.get(idx).flags.has(Flags::MERGED) {
             return;

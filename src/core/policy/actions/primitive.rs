@@ -1,4 +1,5 @@
-//! A primitive: from the role it has to the role it will have, from where it is to where it will be. rules/actions §8.3
+//! Actions that take a primitive from its current role and node to its next role and assigned node.
+//! rules/actions §8.3
 
 use super::super::facts::MultipleActive;
 use super::super::report::Cause;
@@ -7,7 +8,7 @@ use super::Make;
 use super::plan::{Flags, Task};
 use crate::terms::Role;
 
-/// How a primitive gets there.
+/// What a primitive needs in order to reach its target state.
 #[derive(Clone, Copy, Debug, Default)]
 struct Way {
     need_stop: bool,
@@ -82,7 +83,7 @@ impl Make<'_> {
         }
     }
 
-    /// Half-way moves and too many copies. rules/actions §8.3 steps 4, 5
+    /// Handles partial migrations and multiply active resources. rules/actions §8.3 steps 4, 5
     fn several(
         &mut self,
         rsc: RscIdx,
@@ -130,7 +131,7 @@ impl Make<'_> {
         }
     }
 
-    /// What stays where it is may still need a restart. rules/actions §8.3 step 7
+    /// Decides whether a resource that does not move needs a restart. rules/actions §8.3 step 7
     fn in_place(
         &mut self,
         rsc: RscIdx,
@@ -161,7 +162,8 @@ impl Make<'_> {
         }
     }
 
-    /// Down to stopped and up again, optional unless needed. rules/actions §8.4
+    /// Creates the actions down to Stopped and back up to the current role; they are optional
+    /// unless needed. rules/actions §8.4
     fn restart_block(&mut self, rsc: RscIdx, need_stop: bool, need_promote: bool) {
         self.plan.now.rscs[rsc].restarting = true;
         let orig = self.plan.now.rscs[rsc].orig_role;
@@ -200,7 +202,7 @@ impl Make<'_> {
     }
 }
 
-/// The role in between. rules/actions §8.2
+/// Returns the next role on the way from `from` to `to`. rules/actions §8.2
 fn toward(from: Role, to: Role) -> Role {
     use Role::{Promoted, Started, Stopped, Unknown, Unpromoted};
     match (from, to) {

@@ -1,4 +1,4 @@
-//! Probes: what is not known from history is asked. rules/actions §7.1
+//! Probes for resources whose state on a node is not known from history. rules/actions §7.1
 
 use super::super::facts::{Facts, Kind, Replica};
 use super::super::report::Cause;
@@ -7,13 +7,14 @@ use super::plan::{ActIdx, Expected, Flags, Key, Kinds, Side, Task};
 use super::{Make, fencing};
 use crate::terms::Role;
 
-/// Whether anything in it was looked for there.
+/// Whether the state of the resource or any descendant is known on the node.
 fn is_known(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> bool {
     let mut inside = facts.rscs[rsc].children.iter();
     facts.known[rsc].contains(node) || inside.any(|child| is_known(facts, *child, node))
 }
 
-/// Where nothing of it is left to be probed, as far as that is easy to say: of primitives and groups.
+/// Returns the nodes on which the resource needs no probe. Computed only for primitives and groups,
+/// where it is cheap.
 fn all_known(facts: &Facts, rsc: RscIdx) -> NodeSet {
     match facts.rscs[rsc].kind {
         Kind::Primitive => facts.known[rsc].clone(),
@@ -30,7 +31,8 @@ fn all_known(facts: &Facts, rsc: RscIdx) -> NodeSet {
 }
 
 impl Make<'_> {
-    /// All nodes, or without startup probes those that came back.
+    /// Schedules probes on all nodes or, if startup probes are disabled, only on nodes that
+    /// rejoined.
     pub(super) fn probes(&mut self) {
         let facts = self.facts;
         let all = facts.options.enable_startup_probes;
@@ -75,7 +77,7 @@ impl Make<'_> {
         }
     }
 
-    /// Probes a resource of any kind on a node; was there something to probe?
+    /// Probes a resource of any kind on a node. Returns whether there was anything to probe.
     fn probe(&mut self, rsc: RscIdx, node: NodeIdx) -> bool {
         let facts = self.facts;
         match &facts.rscs[rsc].kind {
@@ -140,7 +142,7 @@ impl Make<'_> {
             self.probe_primitive(child, node);
         }
         if self.probe_primitive(replica.container, node).is_some() && per_host == 1 {
-            // A container found running keeps others away from its host.
+            // A container found running excludes the other replicas from its host.
             for other in all
                 .iter()
                 .filter(|other| other.container != replica.container)
@@ -199,7 +201,7 @@ impl Make<'_> {
             return None;
         }
         let probe = self.ask(rsc, Task::MONITOR, Some(node), false);
-        // Also of what is not managed: looking does not touch it.
+        // Unmanaged resources are probed too, since a probe changes nothing.
         self.plan.get_mut(probe).flags.clear(Flags::OPTIONAL);
         self.plan.required_by(probe, || Cause::Unknown);
         fencing::after_unfencing(&mut self.plan, facts, rsc, node, probe, Kinds::ORD);
@@ -232,7 +234,8 @@ impl Make<'_> {
         Some(probe)
     }
 
-    /// A guest that is not there, or won't be, is not probed: what is to start there waits instead.
+    /// Whether the guest node is down or will stop. It is then not probed; starts are ordered after
+    /// its container's actions instead.
     fn guest_gone(&mut self, _rsc: RscIdx, node: NodeIdx, top: RscIdx) -> bool {
         let Some(container) = self.facts.host_container(node) else {
             return false;

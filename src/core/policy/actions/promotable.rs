@@ -1,4 +1,5 @@
-//! Promotion and demotion of a clone's instances, with the clone's ordering points around them. rules/actions §9.5
+//! Promotion and demotion of a clone's instances, and the clone's enclosing pseudo-actions.
+//! rules/actions §9.5
 
 use super::super::RscIdx;
 use super::plan::Task;
@@ -8,7 +9,8 @@ impl Make<'_> {
     pub(super) fn create_promotable(&mut self, clone: RscIdx) {
         let (mut promotes, mut demotes) = (false, false);
         for instance in self.plan.now.rscs[clone].children.clone() {
-            // A second time: harmless but for reasons, which are erased, as in the recorded results.
+            // Creating the actions a second time is harmless, except that it erases reasons, as in
+            // the recorded results.
             self.create(instance);
             for leaf in self.plan.now.leaves(instance) {
                 for idx in self.plan.of(leaf) {

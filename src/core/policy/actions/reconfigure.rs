@@ -1,4 +1,5 @@
-//! Definitions that changed since they were used: restart, reload, schedule again, cancel, or forget. rules/actions §6
+//! Actions for changed resource and operation definitions: restart, reload, reschedule, cancel or
+//! delete history. rules/actions §6
 
 use std::sync::Arc;
 
@@ -14,13 +15,13 @@ use crate::terms::{Score, Verb, span};
 const CHANGED: &str = "resource definition change";
 
 impl Make<'_> {
-    /// Compares what nodes ran with what is defined now. rules/actions §6.3
+    /// Compares each node's operation history with the current definitions. rules/actions §6.3
     pub(super) fn definitions(&mut self) {
         let facts = self.facts;
         let mut by_name: ByName<&str, Vec<RscIdx>> = ByName::default();
         for top in &facts.top {
             for leaf in facts.leaves(*top) {
-                // Entries of these say themselves whose they are.
+                // History entries of plain resources already reference their resource.
                 if facts.is_plain(leaf) {
                     continue;
                 }
@@ -89,8 +90,9 @@ impl Make<'_> {
             if i64::try_from(position).unwrap_or(i64::MAX) < i64::from(recorded.start_index) {
                 continue;
             }
-            // A probe that is under way, or was when its node was lost, has nothing to compare. Were it taken for
-            // one with other parameters, what runs would be started again and again. (own rule, rules/input §28.5)
+            // A pending probe, including one on a lost node, has no digest to compare. Treating it
+            // as a parameter change would restart the running resource repeatedly. (own rule,
+            // rules/input §28.5)
             if op.is_probe() && op.status == Some(-1) {
                 continue;
             }
@@ -133,7 +135,8 @@ impl Make<'_> {
         }
     }
 
-    /// Checks that needed to know where a bundle's container will be, last one first. rules/actions §6.3
+    /// Runs the checks that depend on the placement of a bundle's container, in reverse order.
+    /// rules/actions §6.3
     pub(super) fn deferred_checks(&mut self) {
         let facts = self.facts;
         for (rsc, entry, op) in std::mem::take(&mut self.deferred).into_iter().rev() {
@@ -143,7 +146,7 @@ impl Make<'_> {
         self.deferred_failure_checks();
     }
 
-    /// Did the parameters change since the failure that this entry records?
+    /// Whether the parameters have changed since the failure recorded in this entry.
     pub(super) fn changed_since(
         &self,
         rsc: RscIdx,
@@ -161,7 +164,8 @@ impl Make<'_> {
         matches!(verdict, Verdict::Mismatch | Verdict::Restart)
     }
 
-    /// rules/actions §6.4
+    /// Schedules the actions that a changed operation definition requires, and returns whether it
+    /// changed. rules/actions §6.4
     fn changed(
         &mut self,
         rsc: RscIdx,
@@ -190,7 +194,7 @@ impl Make<'_> {
             }
             return true;
         }
-        // An expired result must be scheduled again, whatever the parameters. // rules/input §22.4
+        // An expired result must be rescheduled regardless of the parameters. // rules/input §22.4
         let verdict = if rescheduled {
             Verdict::Restart
         } else {
@@ -268,7 +272,8 @@ impl Make<'_> {
     }
 }
 
-/// The name of the node where a connection's container is or will be. rules/input §15.8
+/// Returns the name of the assigned or else current node of a connection's container.
+/// rules/input §15.8
 pub(in super::super) fn address<'a>(
     plan: &super::plan::Plan,
     facts: &'a super::super::facts::Facts,

@@ -1,5 +1,5 @@
-//! Recurring operations: on the node where the resource is active, and those that watch that it is not active
-//! elsewhere. rules/actions §8.5
+//! Recurring operations: those on the node where the resource is active, and Stopped-role monitors
+//! on the other nodes. rules/actions §8.5
 
 use super::super::facts::OpConfig;
 use super::super::report::Cause;

@@ -1,4 +1,5 @@
-//! What runs on remote and guest nodes depends on the connection to them. rules/actions §11
+//! Orders actions on remote and guest nodes relative to their connection resources.
+//! rules/actions §11
 
 use super::super::report::Cause;
 use super::super::{NodeIdx, RscIdx};
@@ -6,7 +7,7 @@ use super::plan::{ActIdx, Key, Kinds, Side, Task};
 use super::{Make, fencing};
 use crate::terms::Role;
 
-/// What is known of the connection to a remote node.
+/// The state of the connection to a remote node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Connection {
     Unknown,
@@ -17,7 +18,7 @@ pub(super) enum Connection {
 }
 
 impl Make<'_> {
-    /// rules/actions §11.1
+    /// Returns the state of a connection resource. rules/actions §11.1
     pub(super) fn connection_state(&self, rsc: RscIdx) -> Connection {
         let facts = self.facts;
         let now = &self.plan.now.rscs[rsc];
@@ -59,6 +60,7 @@ impl Make<'_> {
         Connection::Alive
     }
 
+    /// Orders all actions on remote and guest nodes relative to their connections.
     /// rules/actions §11.2
     pub(super) fn order_remote(&mut self) {
         let facts = self.facts;
@@ -113,7 +115,8 @@ impl Make<'_> {
         );
     }
 
-    /// A move counts as a stop here.
+    /// Returns the task to use for ordering (a migration is treated as a stop) and whether the
+    /// action recurs.
     fn counted_as(&self, idx: ActIdx) -> (Task, bool) {
         let it = self.plan.get(idx);
         let task = match it.task {

@@ -1,5 +1,4 @@
-//! Asking for an action: an existing one is found again, otherwise one is made; either way what it may be is
-//! decided anew. rules/actions §3
+//! Finds or creates actions. In both cases the action's flags are re-evaluated. rules/actions §3
 
 use std::sync::Arc;
 
@@ -10,7 +9,8 @@ use super::fencing;
 use super::plan::{ActIdx, Flags, Key, Plan, Task};
 use crate::terms::Role;
 
-/// An action of a resource. "Optional" never makes a required one optional.
+/// Finds or creates an action of a resource. Passing `optional` never makes a required action
+/// optional.
 pub(in super::super) fn action(
     plan: &mut Plan,
     facts: &Facts,
@@ -43,7 +43,7 @@ pub(in super::super) fn action(
     idx
 }
 
-/// The usual case: task and key agree and there is no interval.
+/// Finds or creates a non-recurring action whose key matches its task (the usual case).
 pub(in super::super) fn task(
     plan: &mut Plan,
     facts: &Facts,
@@ -55,7 +55,7 @@ pub(in super::super) fn task(
     action(plan, facts, rsc, Key::of(task), task, node, optional)
 }
 
-/// An ordering point of a collective. rules/actions §3.5
+/// Finds or creates a pseudo-action of a collective resource. rules/actions §3.5
 pub(in super::super) fn pseudo(
     plan: &mut Plan,
     facts: &Facts,
@@ -74,7 +74,7 @@ pub(in super::super) fn pseudo(
     idx
 }
 
-/// An ordering point without resource, by name.
+/// Finds or creates a named pseudo-action without a resource.
 pub(in super::super) fn named(plan: &mut Plan, name: &str) -> ActIdx {
     let name = plan.point(name);
     match plan.named(name) {
@@ -116,7 +116,7 @@ fn create(
     idx
 }
 
-/// rules/actions §3.4
+/// Decides whether an action is runnable. rules/actions §3.4
 fn decide_runnable(plan: &mut Plan, facts: &Facts, idx: ActIdx, rsc: RscIdx) {
     let it = plan.get(idx);
     let Some(node) = it.node else {
@@ -176,7 +176,7 @@ fn refuse(plan: &mut Plan, idx: ActIdx, reason: &str) {
     plan.blocked_by(idx, || Cause::Option("no-quorum-policy"));
 }
 
-/// What the quorum policy means for this resource now; may lower its next role.
+/// Returns the effective no-quorum policy for this resource. May lower its next role.
 fn effective_policy(plan: &mut Plan, facts: &Facts, rsc: RscIdx) -> QuorumPolicy {
     if facts.quorate {
         return QuorumPolicy::Ignore;

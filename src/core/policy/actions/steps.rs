@@ -1,4 +1,4 @@
-//! The four steps between roles: stop, start, promote, demote. rules/actions §8.2, §8.4
+//! The four role transitions: stop, start, promote, demote. rules/actions §8.2, §8.4
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::{Make, fencing};
 use crate::terms::{FenceAction, Role};
 
 impl Make<'_> {
-    /// One step from a role to the next; false where the walk ends.
+    /// Schedules one transition to the next role. Returns false if there is no such transition.
     pub(super) fn step(&mut self, rsc: RscIdx, from: Role, to: Role, optional: bool) -> bool {
         use Role::{Promoted, Started, Stopped, Unpromoted};
         let node = self.plan.now.rscs[rsc].assigned;
@@ -25,7 +25,7 @@ impl Make<'_> {
         true
     }
 
-    /// Only unexpected copies are stopped, and this is the expected one.
+    /// Whether `multiple-active` is `stop_unexpected` and this node runs the expected instance.
     fn expected(&self, rsc: RscIdx, node: Option<NodeIdx>) -> bool {
         let now = &self.plan.now.rscs[rsc];
         now.stop_unexpected
@@ -99,7 +99,8 @@ impl Make<'_> {
                 Kinds::FIRST_PULLS,
             );
         }
-        // What is not managed is not started (rules/actions §3.4, §8.10), so nothing is started again after it.
+        // An unmanaged resource is not started (rules/actions §3.4, §8.10), so nothing ordered
+        // after it is restarted.
         let managed = self.plan.now.rscs[rsc].managed;
         if self.plan.get(start).runnable() && !optional && managed {
             self.plan.get_mut(start).flags.clear(Flags::OPTIONAL);

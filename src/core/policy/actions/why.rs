@@ -1,27 +1,27 @@
-//! Why actions are what they are, remembered beside them while they are made. Nothing here changes a decision, and nothing is
-//! remembered unless somebody will ask.
+//! Records the causes of actions while they are created. Recording never affects a decision and
+//! happens only on request.
 
 use super::super::report::{Cause, Effect};
 use super::plan::{ActIdx, Because, Flags, Origin, Plan};
 
-/// Something that made an action required, or kept it from being done, other than an ordering.
+/// A cause, other than an ordering, that made an action required or unrunnable.
 #[derive(Clone, Debug)]
 pub struct Note {
-    /// Which action.
+    /// The affected action.
     pub action: ActIdx,
-    /// What happened to it.
+    /// The effect on the action.
     pub effect: Effect,
-    /// Why.
+    /// The cause of the effect.
     pub cause: Cause,
 }
 
 impl Plan {
-    /// It has to be done, because.
+    /// Records why an action is required.
     pub(in super::super) fn required_by(&mut self, action: ActIdx, cause: impl FnOnce() -> Cause) {
         self.note(action, Effect::Required, cause);
     }
 
-    /// It can't be done, because.
+    /// Records why an action is unrunnable.
     pub(in super::super) fn blocked_by(&mut self, action: ActIdx, cause: impl FnOnce() -> Cause) {
         self.note(action, Effect::Blocked, cause);
     }
@@ -37,7 +37,7 @@ impl Plan {
         }
     }
 
-    /// It loses a flag because of another action, which nobody wrote down.
+    /// Clears a flag because of another action, with no configured constraint involved.
     pub(in super::super) fn lose(&mut self, action: ActIdx, flag: Flags, by: ActIdx) {
         if self.get(action).flags.has(flag) {
             self.get_mut(action).flags.clear(flag);
@@ -45,7 +45,7 @@ impl Plan {
         }
     }
 
-    /// It lost a flag because of another action.
+    /// Records that an action lost a flag because of another action.
     pub(in super::super) fn follows(
         &mut self,
         action: ActIdx,

@@ -1,4 +1,5 @@
-//! What history asked for while it was read becomes actions, in the same order. rules/actions §5
+//! Turns the requests collected while reading the history into actions, in the same order.
+//! rules/actions §5
 
 use super::super::facts::Wish;
 use super::super::report::Cause;
@@ -80,7 +81,7 @@ impl Make<'_> {
         }
     }
 
-    /// Required, and nobody waits for its result.
+    /// Schedules a required action that clears the fail count. Its result is not awaited.
     pub(super) fn clear_failcount(
         &mut self,
         rsc: RscIdx,
@@ -104,7 +105,8 @@ impl Make<'_> {
             .required_by(forget, || Cause::ShutdownLock { node });
     }
 
-    /// Digest checks that had to wait for the assignment, last one first. rules/input §25.5
+    /// Runs the digest checks that were deferred until after assignment, in reverse order.
+    /// rules/input §25.5
     pub(super) fn deferred_failure_checks(&mut self) {
         let facts = self.facts;
         for wish in facts.wishes.iter().rev() {

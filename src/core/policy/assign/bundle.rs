@@ -1,4 +1,5 @@
-//! A bundle: containers spread like instances, then for each replica what belongs to it. rules/placement §15
+//! Bundle assignment: places the containers like clone instances, then the other parts of each
+//! replica. rules/placement §15
 
 use super::super::constraints::Colocation;
 use super::super::report::Cause;
@@ -7,7 +8,8 @@ use super::Assign;
 use crate::terms::{Role, Score};
 
 impl Assign<'_> {
-    /// Not guarded against being done twice: the recorded results have its lines twice then. rules/placement §15.5
+    /// Assigns a bundle. Deliberately not guarded against running twice: the recorded results
+    /// repeat its score lines in that case. rules/placement §15.5
     pub(super) fn assign_bundle(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, last: bool) {
         let Some(bundle) = self.facts.rscs[rsc].bundle() else {
             return;
@@ -63,7 +65,8 @@ impl Assign<'_> {
         self.place.now.rscs[rsc].unassigned = false;
     }
 
-    /// The connection to a container on a remote node goes with that node's own connection. rules/placement §15.2 step 3b
+    /// Colocates the connection to a container on a remote node with that node's own connection.
+    /// rules/placement §15.2 step 3b
     fn beside_remote_host(&mut self, connection: RscIdx, container: RscIdx) {
         let Some(host) = self.place.now.rscs[container].assigned else {
             return;

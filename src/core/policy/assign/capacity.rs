@@ -1,4 +1,5 @@
-//! Utilization: what nodes have left, and who would not fit. rules/placement §16
+//! Utilization: the remaining capacity of nodes, and bans for resources that do not fit.
+//! rules/placement §16
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -11,7 +12,7 @@ use super::colocation::{Affects, affects, this_with, with_this};
 use super::{Assign, Placement};
 use crate::terms::Score;
 
-/// Named amounts; one that is missing is 0.
+/// Named utilization amounts; a missing one is 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Capacity {
     amounts: BTreeMap<Str, i64>,
@@ -24,7 +25,7 @@ impl Capacity {
         it
     }
 
-    /// The amounts by name.
+    /// Iterates over the amounts by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, i64)> {
         self.amounts.iter().map(|(name, amount)| (&**name, *amount))
     }
@@ -54,7 +55,7 @@ impl Capacity {
             .all(|(name, amount)| self.of(name) >= *amount)
     }
 
-    /// What there is too little of for this need, in a form that can be explained.
+    /// Returns a cause naming the first utilization attribute that is insufficient for `need`.
     fn lack(&self, need: &Capacity) -> Cause {
         let short = need
             .amounts
@@ -70,7 +71,8 @@ impl Capacity {
         }
     }
 
-    /// The one with more of more things first. rules/placement §16.2
+    /// Compares capacities; the one that is larger in more attributes sorts first.
+    /// rules/placement §16.2
     #[must_use]
     pub fn compare(&self, other: &Capacity) -> Ordering {
         let mut balance = 0;
@@ -104,8 +106,9 @@ fn scan(text: &str) -> i64 {
 }
 
 impl Assign<'_> {
-    /// Bans nodes without room for the resource and all that must be with it; if no node has room for all, those
-    /// without room for itself, and gives the freest one. rules/placement §16.4
+    /// Bans nodes that lack capacity for the resource plus everything colocated with it. If no node
+    /// fits the whole set, bans only nodes that cannot fit the resource itself and returns the node
+    /// with the most free capacity. rules/placement §16.4
     pub(super) fn ban_what_is_full(&mut self, rsc: RscIdx) -> Option<NodeIdx> {
         let mut set = Vec::new();
         colocated(self.facts, &self.place, rsc, rsc, &mut set);
@@ -200,7 +203,7 @@ impl Assign<'_> {
         }
     }
 
-    /// rules/placement §20.4
+    /// Adds the output lines for node capacities. rules/placement §20.4
     pub(super) fn print_capacities(&mut self, stage: &'static str) {
         if !self.facts.context.scores {
             return;
@@ -221,7 +224,7 @@ impl Assign<'_> {
     }
 }
 
-/// Everything that must be with `start`, through all mandatory colocations.
+/// Collects all resources that are transitively colocated with `start` by mandatory colocations.
 fn colocated(facts: &Facts, place: &Placement, start: RscIdx, rsc: RscIdx, set: &mut Vec<RscIdx>) {
     if let Kind::Group(group) = &facts.rscs[rsc].kind
         && (group.colocated || facts.rscs[rsc].parent.is_some())

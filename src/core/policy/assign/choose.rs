@@ -1,4 +1,4 @@
-//! The best node: highest score, then free capacity or load, then where it is already, then by name.
+//! Node selection: by highest score, then free capacity or load, then current node, then name.
 //! rules/placement §11.3
 
 use super::super::facts::Kind;
@@ -39,8 +39,9 @@ impl Assign<'_> {
         self.settle_on(rsc, chosen, false, last);
     }
 
-    /// Whether the node is a guest of the container, or of another replica of its bundle, which could be moved into each other:
-    /// a guest can't host what it lives in, however much a constraint likes it. (own rule, rules/placement §11.3)
+    /// Whether the node is the guest node of this container or of another replica of its bundle
+    /// (replicas could otherwise be moved into each other). A guest node cannot host its own
+    /// container, whatever the constraint scores. (own rule, rules/placement §11.3)
     fn lives_in(&self, node: NodeIdx, container: RscIdx) -> bool {
         let facts = self.facts;
         facts.host_container(node).is_some_and(|host| {
@@ -49,7 +50,7 @@ impl Assign<'_> {
         })
     }
 
-    /// Among equals with a positive score the current node wins before load counts.
+    /// Among nodes with the same positive score, prefers the current node regardless of load.
     fn rather_stay(
         &self,
         rsc: RscIdx,

@@ -1,4 +1,5 @@
-//! A clone: its own table says where instances may run at all; each instance then finds its node. rules/placement §13.1
+//! Clone assignment: the clone's allowed-node table limits where instances may run; each instance
+//! is then assigned a node. rules/placement §13.1
 
 use super::super::{NodeIdx, RscIdx};
 use super::Assign;

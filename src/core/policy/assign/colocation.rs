@@ -1,5 +1,5 @@
-//! Who wants to be with whom: the colocations that count for a resource, its own and those of its relatives,
-//! and what one of them affects at this moment. rules/placement §10.1, §10.2
+//! Collects the colocations that apply to a resource, including those of related resources, and
+//! determines what a colocation currently affects. rules/placement §10.1, §10.2
 
 use std::cmp::{Ordering, Reverse};
 
@@ -15,7 +15,8 @@ enum Side {
     Primary,
 }
 
-/// The colocations in which `rsc` is (or stands for) the dependent, as they count when it is assigned.
+/// Returns the colocations that apply when assigning `rsc` in which it is (or represents) the
+/// dependent.
 #[must_use]
 pub(in super::super) fn this_with(
     facts: &Facts,
@@ -26,7 +27,7 @@ pub(in super::super) fn this_with(
     collect(facts, place, now, rsc, Side::Dependent)
 }
 
-/// The colocations in which `rsc` is (or stands for) the primary.
+/// Returns the colocations in which `rsc` is (or represents) the primary.
 #[must_use]
 pub(in super::super) fn with_this(
     facts: &Facts,
@@ -73,7 +74,8 @@ impl Lists<'_> {
         }
     }
 
-    /// What a collective adds on behalf of `whom`, something in it or itself.
+    /// Adds the colocations that the collective `from` contributes for `whom`, which is the
+    /// collective itself or a descendant.
     fn contribute(&self, from: RscIdx, whom: RscIdx, out: &mut Vec<ColIdx>) {
         match &self.facts.rscs[from].kind {
             Kind::Primitive => {}
@@ -104,7 +106,7 @@ impl Lists<'_> {
                         }
                     }
                 } else if self.side == Side::Dependent {
-                    // An unmanaged member before it does not pass the group's wishes on.
+                    // An earlier unmanaged member does not propagate the group's colocations.
                     let before = members.iter().take_while(|member| **member != whom);
                     if before.clone().any(|member| !self.now.rscs[*member].managed) {
                         for col in self.own(from) {
@@ -143,7 +145,8 @@ impl Lists<'_> {
         }
     }
 
-    /// Before the first that does not sort strictly before it. rules/placement §7.5
+    /// Inserts `col` before the first entry that does not sort strictly before it.
+    /// rules/placement §7.5
     fn insert(&self, col: ColIdx, out: &mut Vec<ColIdx>) {
         let at = out
             .iter()
@@ -171,7 +174,7 @@ impl Lists<'_> {
     }
 }
 
-/// What a colocation does to its dependent now.
+/// What a colocation currently affects in its dependent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Affects {
     Nothing,
@@ -179,11 +182,13 @@ pub(super) enum Affects {
     Location,
 }
 
-/// A replica's container stands for the instance in it.
+/// Returns the resource whose role applies: the bundled instance for a replica's container,
+/// otherwise `rsc`.
 pub(super) fn role_of(facts: &Facts, rsc: RscIdx) -> RscIdx {
     facts.bundled_of(rsc).unwrap_or(rsc)
 }
 
+/// Determines whether a colocation currently affects the dependent's location, its role or neither.
 /// rules/placement §10.2
 pub(super) fn affects(
     facts: &Facts,
@@ -221,7 +226,7 @@ pub(super) fn affects(
     Affects::Location
 }
 
-/// Do the dependent's preferences count for what it depends on? rules/placement §10.5.2
+/// Whether the dependent's preferences influence the primary. rules/placement §10.5.2
 pub(super) fn influences(
     facts: &Facts,
     place: &Placement,
@@ -240,7 +245,7 @@ pub(super) fn influences(
     col.influence || active.is_empty()
 }
 
-/// The value that makes two nodes the same place for a colocation.
+/// The value by which a colocation treats two nodes as the same location.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Place<'a> {
     Unset,
@@ -259,7 +264,7 @@ impl Place<'_> {
     }
 }
 
-/// *attr(n, x)*: the colocation attribute of a node, for a resource. rules/placement §10.4
+/// *attr(n, x)*: returns a node's colocation attribute value for a resource. rules/placement §10.4
 pub(super) fn attr<'a>(
     facts: &'a Facts,
     now: &Now,

@@ -1,5 +1,6 @@
-//! What speaks for and against nodes before anything is placed: tickets, shutdown locks, locations, stickiness,
-//! thresholds, exclusive discovery, and what launchers imply. rules/placement §6, §8, §17
+//! Node criteria applied before assignment: tickets, shutdown locks, locations, stickiness,
+//! migration thresholds, exclusive discovery, and bans implied by launchers.
+//! rules/placement §6, §8, §17
 
 use super::super::constraints::ticket::TicketEffectKind;
 use super::super::constraints::{ImplicitBan, RoleFilter};
@@ -12,7 +13,7 @@ use crate::terms::{Role, Score};
 const BAN: Score = Score::MINUS_INFINITY;
 
 impl Assign<'_> {
-    /// All of them, in the order in which they count.
+    /// Applies all criteria in the required order.
     pub(super) fn criteria(&mut self) {
         self.tickets();
         for at in 0..self.place.order.len() {
@@ -33,7 +34,7 @@ impl Assign<'_> {
         self.implicit_bans();
     }
 
-    /// rules/placement §17
+    /// Applies the effects of missing tickets. rules/placement §17
     fn tickets(&mut self) {
         for effect in &self.constraints.ticket_effects {
             let constraint = &self.constraints.tickets[effect.constraint];
@@ -56,7 +57,7 @@ impl Assign<'_> {
         }
     }
 
-    /// Marks a node for fencing, as facts do for what they see. rules/input §27.2
+    /// Marks a node for fencing, in the same way as when reading the facts. rules/input §27.2
     fn want_fenced(&mut self, node: NodeIdx, reason: &str, cause: &Cause) {
         let now = &mut self.place.now;
         if self.facts.is_guest(node) {
@@ -84,7 +85,7 @@ impl Assign<'_> {
             .push((node, reason.into(), cause.clone()));
     }
 
-    /// rules/placement §6.1, rules/input §29.2
+    /// Applies shutdown locks to a resource. rules/placement §6.1, rules/input §29.2
     fn shutdown_lock(&mut self, rsc: RscIdx) {
         if !self.facts.options.shutdown_lock {
             return;
@@ -197,7 +198,7 @@ impl Assign<'_> {
         }
     }
 
-    /// rules/placement §6.4
+    /// Adds stickiness to the score of a resource's current node. rules/placement §6.4
     fn stickiness(&mut self, rsc: RscIdx) {
         if !self.facts.rscs[rsc].is_primitive() {
             for child in &self.facts.rscs[rsc].children {
@@ -215,7 +216,8 @@ impl Assign<'_> {
         }
     }
 
-    /// For each node, each resource: too many failures, and exclusive discovery elsewhere. rules/placement §6.5, §6.6
+    /// Applies migration thresholds and exclusive discovery for each node and resource.
+    /// rules/placement §6.5, §6.6
     fn thresholds_and_discovery(&mut self) {
         let nodes = &self.facts.node_order;
         for node in nodes {
@@ -256,7 +258,7 @@ impl Assign<'_> {
         self.add(whom, node, BAN, &cause);
     }
 
-    /// Has the resource failed there as often as it may?
+    /// Whether the resource has reached its migration threshold on the node.
     pub(super) fn threshold_reached(&self, rsc: RscIdx, node: NodeIdx) -> bool {
         let fact = &self.facts.rscs[rsc];
         if fact.threshold == Score::ZERO || fact.flags.failure_ignored || self.clearing(rsc, node) {
@@ -290,7 +292,7 @@ impl Assign<'_> {
         }
     }
 
-    /// rules/placement §8
+    /// Applies the bans implied by launchers and connections. rules/placement §8
     fn implicit_bans(&mut self) {
         for ban in &self.constraints.implicit_bans {
             let (rsc, only) = match ban {
@@ -321,7 +323,8 @@ impl Assign<'_> {
     }
 }
 
-/// Plain application of one (node, score) of a location constraint: a new entry has just that score. rules/placement §6.3
+/// Applies one (node, score) pair of a location constraint. A new entry starts with exactly that
+/// score. rules/placement §6.3
 pub(super) fn mention(
     table: &mut super::super::NodeTable,
     node: NodeIdx,

@@ -1,5 +1,6 @@
-//! COLOCATION SCORES, primary to dependent: where the primary is decides where the dependent may be, or which of
-//! its instances may be promoted. rules/placement §10.3, §10.4, §10.6, §13.6, §14.6 to §14.8, §15.6
+//! Colocation scores from primary to dependent: the primary's location determines where the
+//! dependent may run, or which of its instances may be promoted.
+//! rules/placement §10.3, §10.4, §10.6, §13.6, §14.6 to §14.8, §15.6
 
 use super::super::facts::Kind;
 use super::super::nvtable::Str;
@@ -9,11 +10,13 @@ use super::colocation::{self, Affects, Place, attr};
 use super::{Assign, instance};
 use crate::terms::{Role, Score};
 
-/// Nodes of the primary's instances, each with the score that its own table had for it; the last one put in counts.
+/// The nodes of the primary's instances, each with its score in that instance's table. The last
+/// entry for a node wins.
 type Nodes = Vec<(NodeIdx, Score)>;
 
 impl Assign<'_> {
-    /// *apply(d, p, c)* on behalf of the dependent; gives what it added to the dependent's priority. rules/placement §10.3
+    /// *apply(d, p, c)*: applies a colocation to the dependent. Returns the amount added to the
+    /// dependent's priority. rules/placement §10.3
     pub(super) fn apply(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) -> i64 {
         if let Kind::Group(group) = &self.facts.rscs[dependent].kind {
             return self.apply_to_group(dependent, group.colocated, primary, col);
@@ -81,7 +84,7 @@ impl Assign<'_> {
         added
     }
 
-    /// rules/placement §10.4
+    /// Applies a colocation to the dependent's node scores. rules/placement §10.4
     fn location_effect(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) {
         let colocation = self.place.colocations[col].clone();
         let score = colocation.score;
@@ -124,7 +127,7 @@ impl Assign<'_> {
         }
     }
 
-    /// Remembers what replacing the table of `rsc` by `table` changes.
+    /// Records the score changes that result from replacing the table of `rsc` with `table`.
     pub(super) fn note_changes(
         &mut self,
         rsc: RscIdx,
@@ -148,7 +151,7 @@ impl Assign<'_> {
         }
     }
 
-    /// *intersect(d, nodes)*: only where the primary is. rules/placement §10.6
+    /// *intersect(d, nodes)*: restricts the dependent to the primary's nodes. rules/placement §10.6
     fn intersect(&mut self, dependent: RscIdx, nodes: &Nodes, merge: bool, col: ColIdx) {
         let mut table = self.place.allowed[dependent].clone();
         for (node, entry) in table.iter_mut() {
@@ -170,7 +173,7 @@ impl Assign<'_> {
         self.place.allowed[dependent] = table;
     }
 
-    /// rules/placement §13.6
+    /// Applies a colocation whose primary is a clone. rules/placement §13.6
     fn with_clone(&mut self, dependent: RscIdx, clone: RscIdx, col: ColIdx) -> i64 {
         if self.place.now.rscs[clone].unassigned {
             return 0;
@@ -230,7 +233,8 @@ impl Assign<'_> {
             .sum()
     }
 
-    /// The score an instance's node had when it was assigned; of a group the first member's that has one.
+    /// Returns the score of an instance's node at assignment time. For a group, uses the first
+    /// assigned member.
     fn assigned_score(&self, rsc: RscIdx) -> Score {
         let leaves = self.place.now.leaves(rsc);
         let with = leaves
@@ -241,7 +245,7 @@ impl Assign<'_> {
         })
     }
 
-    /// rules/placement §15.6
+    /// Applies a colocation whose primary is a bundle. rules/placement §15.6
     fn with_bundle(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) -> i64 {
         if self.place.now.rscs[primary].unassigned {
             return 0;
@@ -291,7 +295,8 @@ impl Assign<'_> {
         added
     }
 
-    /// The container of a bundle that is where the dependent is, or would best be.
+    /// Returns the bundle's container on the dependent's assigned node or, if it is unassigned, its
+    /// best node.
     fn container_beside(&self, dependent: RscIdx, bundle: RscIdx) -> Option<RscIdx> {
         let now = &self.place.now;
         let nodes = match now.rscs[dependent].assigned {
@@ -324,7 +329,8 @@ impl Assign<'_> {
         })
     }
 
-    /// rules/placement §14.6: a primitive primary changes the promotion priority of an instance.
+    /// Adjusts an instance's promotion priority for a colocation with a primitive.
+    /// rules/placement §14.6
     fn role_effect(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) -> i64 {
         let colocation = self.place.colocations[col].clone();
         let now = &self.place.now;
@@ -363,7 +369,7 @@ impl Assign<'_> {
         added
     }
 
-    /// Remembers what a colocation does to the promotion score of an instance.
+    /// Records a colocation's effect on an instance's promotion score.
     fn note_promotion(&mut self, rsc: RscIdx, added: Score, constraint: &Str, with: RscIdx) {
         if let Some(node) = self.place.now.single_assigned(rsc) {
             let cause = Cause::PromotedWith {
@@ -374,6 +380,7 @@ impl Assign<'_> {
         }
     }
 
+    /// Adjusts an instance's promotion priority for a colocation with a role of a promotable clone.
     /// rules/placement §14.7
     fn promoted_with(&mut self, dependent: RscIdx, clone: RscIdx, col: ColIdx) -> i64 {
         let colocation = self.place.colocations[col].clone();
@@ -400,7 +407,8 @@ impl Assign<'_> {
         added
     }
 
-    /// rules/placement §14.8: with those instances of a promotable clone that have (or will have) a role.
+    /// Colocates the dependent with the instances of a promotable clone that have (or will have)
+    /// the given role. rules/placement §14.8
     fn with_role(&mut self, dependent: RscIdx, clone: RscIdx, col: ColIdx) {
         let colocation = self.place.colocations[col].clone();
         let mut nodes = Nodes::new();

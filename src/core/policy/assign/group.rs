@@ -1,4 +1,5 @@
-//! A group assigns its members in order; colocations between them do the rest. rules/placement §12
+//! Group assignment: members are assigned in order and kept together by their implicit colocations.
+//! rules/placement §12
 
 use super::super::facts::Kind;
 use super::super::{NodeIdx, RscIdx};

@@ -1,5 +1,5 @@
-//! Instances spread over nodes: which keep their place, which find one, and which goes with which.
-//! rules/placement §13.3 to §13.5
+//! Distribution of instances over nodes: keeping instances in place, placing the rest, and matching
+//! instances of different collectives. rules/placement §13.3 to §13.5
 
 use std::cmp::{Ordering, Reverse};
 
@@ -14,7 +14,8 @@ use super::preference::{Merged, Mode, factor};
 use super::{Assign, Placement};
 use crate::terms::{Role, Score};
 
-/// The nodes of a table, best first, banned and unavailable ones included. rules/placement §4.2
+/// Returns the nodes of a table, best first, including banned and unavailable ones.
+/// rules/placement §4.2
 #[must_use]
 pub(in super::super) fn by_score(
     facts: &Facts,
@@ -51,7 +52,7 @@ pub(in super::super) fn by_score(
     offers.into_iter().map(|offer| offer.node).collect()
 }
 
-/// A node as it is compared with others: what that looks at, side by side.
+/// A candidate node with its precomputed sort keys.
 struct Offer {
     node: NodeIdx,
     score: Score,
@@ -60,7 +61,7 @@ struct Offer {
     rank: u32,
 }
 
-/// A clone's instances or a bundle's containers.
+/// Returns a clone's instances or a bundle's containers.
 fn instances(facts: &Facts, now: &Now, collective: RscIdx) -> Vec<RscIdx> {
     match &facts.rscs[collective].kind {
         Kind::Bundle(bundle) => bundle
@@ -72,8 +73,8 @@ fn instances(facts: &Facts, now: &Now, collective: RscIdx) -> Vec<RscIdx> {
     }
 }
 
-/// The first instance on that node (or on one with the same value of an attribute) that is not blocked, with the
-/// role if one is demanded.
+/// Returns the first unblocked instance on the node (or on a node with the same `attribute` value)
+/// that has `role`, if given.
 #[must_use]
 pub(in super::super) fn on_node(
     facts: &Facts,
@@ -105,7 +106,8 @@ pub(in super::super) fn on_node(
         })
 }
 
-/// *partner(d, P, role)*: the instance of `collective` that goes with `own`. rules/placement §13.5
+/// *partner(d, P, role)*: returns the instance of `collective` that matches `own`.
+/// rules/placement §13.5
 #[must_use]
 pub(in super::super) fn partner(
     facts: &Facts,
@@ -125,7 +127,7 @@ pub(in super::super) fn partner(
         .find_map(|node| on_node(facts, now, collective, node, role, false, attribute))
 }
 
-/// The number after the last colon, or after the last hyphen.
+/// Returns the instance number: the number after the id's last colon, or else its last hyphen.
 pub(in super::super) fn number(facts: &Facts, rsc: RscIdx) -> u64 {
     let id = facts.rscs[rsc].id.as_str();
     let at = id.rfind(':').or_else(|| id.rfind('-'));
@@ -133,7 +135,8 @@ pub(in super::super) fn number(facts: &Facts, rsc: RscIdx) -> u64 {
 }
 
 impl Assign<'_> {
-    /// Sorts instances: those that are well where they are first. rules/placement §13.3
+    /// Sorts instances for assignment; those that are healthy on a suitable node come first.
+    /// rules/placement §13.3
     pub(super) fn sort_instances(&mut self, parent: RscIdx, list: &mut Vec<RscIdx>) {
         let mut keys: Vec<(RscIdx, Standing)> = list
             .iter()
@@ -170,7 +173,7 @@ impl Assign<'_> {
         }
     }
 
-    /// How much its colocations want an instance on the node where it is. rules/placement §13.3 step 9
+    /// Returns an instance's colocation score on its current node. rules/placement §13.3 step 9
     fn pull(&mut self, rsc: RscIdx, node: NodeIdx) -> Score {
         let follows = this_with(self.facts, &self.place, &self.place.now, rsc);
         let followed = with_this(self.facts, &self.place, &self.place.now, rsc);
@@ -201,7 +204,8 @@ impl Assign<'_> {
         merged.table.score(node).unwrap_or(Score::ZERO)
     }
 
-    /// Two passes: first those that may stay where they are, then all others. rules/placement §13.4
+    /// Assigns instances in two passes: first those that can stay on their current node, then the
+    /// rest. rules/placement §13.4
     pub(super) fn assign_instances(
         &mut self,
         collective: RscIdx,
@@ -247,7 +251,7 @@ impl Assign<'_> {
         }
     }
 
-    /// How the limits of all instances, and of those on one node, are called.
+    /// Returns the option names of the total and the per-node instance limit.
     fn limits(&self, collective: RscIdx) -> (&'static str, &'static str) {
         match self.facts.rscs[collective].kind {
             Kind::Bundle(_) => ("replicas", "replicas-per-host"),
@@ -272,8 +276,8 @@ impl Assign<'_> {
                 .is_some_and(|score| self.usable(node, score))
     }
 
-    /// An instance stays only if, after those nodes that it would rather have were given one, there is still an
-    /// instance left for its own.
+    /// Tries to keep an instance on its current node. It stays only if an instance is still left
+    /// for that node after one is reserved for each node that it prefers.
     fn keep(&mut self, collective: RscIdx, rsc: RscIdx, free: u32, per_node: u32) -> bool {
         let Some(node) = self.place.now.current(self.facts, rsc) else {
             return false;
@@ -359,7 +363,7 @@ impl Assign<'_> {
     }
 }
 
-/// What decides an instance's place in the order.
+/// The sort key of an instance.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Standing {
     active: usize,

@@ -1,7 +1,8 @@
-//! Assignment decides who runs where, and who is promoted.
-//! Enters: `Facts` and `Constraints`.
-//! Leaves: `Placement`: a node and a role for every primitive, the tables they came from, the score lines.
-//! May touch: nothing; it is pure.
+//! Assignment: decides where each resource runs and which instances are promoted.
+//! Inputs: `Facts` and `Constraints`.
+//! Outputs: `Placement`: a node and a role for every primitive, the allowed-node tables, and the
+//! score lines.
+//! Side effects: none (pure).
 
 mod bundle;
 pub(super) mod capacity;
@@ -30,38 +31,39 @@ use capacity::Capacity;
 use now::Now;
 use promotable::PromotionScores;
 
-/// Step 3: who runs where. Frozen when the next step starts.
+/// Result of step 3: the placement of all resources. Immutable once the next step starts.
 #[derive(Debug)]
 pub struct Placement {
-    /// Resources and nodes as the decisions left them.
+    /// The state of resources and nodes after assignment.
     pub now: Now,
-    /// A(r) of every resource, as left.
+    /// The final allowed-node table A(r) of every resource.
     pub allowed: IdxVec<RscIdx, NodeTable>,
-    /// What is left of each node's capacity.
+    /// The remaining capacity of each node.
     pub capacity: IdxVec<NodeIdx, Capacity>,
-    /// All colocations, with those that only the assignment knows.
+    /// All colocations, including those created during assignment.
     pub colocations: IdxVec<ColIdx, Colocation>,
-    /// Per resource the colocations where it is the dependent.
+    /// For each resource, the colocations in which it is the dependent.
     pub this_with: IdxVec<RscIdx, Vec<ColIdx>>,
-    /// Per resource the colocations where it is the primary.
+    /// For each resource, the colocations in which it is the primary.
     pub with_this: IdxVec<RscIdx, Vec<ColIdx>>,
-    /// Per resource its location constraints, newest first.
+    /// For each resource, its location constraints, newest first.
     pub locations: IdxVec<RscIdx, Vec<usize>>,
-    /// Top-level resources, sorted again where the placement strategy wants that.
+    /// Top-level resources, re-sorted if the placement strategy requires it.
     pub order: Vec<RscIdx>,
-    /// What `--show-scores` and `--show-utilization` print, in order.
+    /// The output lines of `--show-scores` and `--show-utilization`, in order.
     pub lines: Vec<ScoreLine>,
-    /// Where scores came from.
+    /// The source of each score contribution.
     pub contributions: Vec<Contribution>,
-    /// Nodes that lost tickets want fenced, with the reason.
+    /// Nodes to fence because of lost tickets, with the reason.
     pub fencing: Vec<(NodeIdx, Str, Cause)>,
-    /// Shutdown locks to forget: the resource and the node whose history has it. rules/input §29.2
+    /// Shutdown locks to clear: the resource and the node whose history holds the lock.
+    /// rules/input §29.2
     pub dropped_locks: Vec<(RscIdx, NodeIdx)>,
-    /// Time may change a decision then.
+    /// Times at which a decision may change.
     pub recheck_by: Vec<i64>,
 }
 
-/// One run of the step: what it reads, and what it leaves.
+/// State of one assignment run: its inputs and the placement being built.
 pub(super) struct Assign<'a> {
     facts: &'a Facts,
     constraints: &'a Constraints,
@@ -70,7 +72,7 @@ pub(super) struct Assign<'a> {
     record: bool,
 }
 
-/// Step 3. With `record`, where each score came from is kept.
+/// Step 3: assigns resources to nodes. With `record`, the source of each score is recorded.
 #[must_use]
 pub fn assign(facts: &Facts, constraints: &Constraints, record: bool) -> Placement {
     let mut run = Assign {
@@ -111,7 +113,7 @@ impl Placement {
         }
     }
 
-    /// Where a resource will be.
+    /// Returns the node assigned to a resource.
     #[must_use]
     pub fn assigned(&self, rsc: RscIdx) -> Option<NodeIdx> {
         self.now.rscs[rsc].assigned
@@ -119,7 +121,8 @@ impl Placement {
 }
 
 impl Assign<'_> {
-    /// Connections first, as what they connect to becomes a node by it. rules/placement §9
+    /// Assigns all resources. Connections go first, because placing one makes its remote node
+    /// available. rules/placement §9
     fn all(&mut self) {
         if self.facts.options.placement_strategy != PlacementStrategy::Default {
             self.sort_by_preference();

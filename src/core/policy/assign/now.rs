@@ -1,95 +1,97 @@
-//! Resources and nodes as they are *now*, while decisions are being made: what `Facts` read, as changed so far.
-//! `Placement` leaves one behind, `Plan` starts from a copy of it; each step changes only its own.
+//! Mutable resource and node state during scheduling, initialized from `Facts`. `Placement` holds
+//! one and `Plan` starts from a copy of it; each step modifies only its own.
 
 use super::super::facts::{Facts, Kind};
 use super::super::{IdxVec, NodeIdx, RscIdx};
 use crate::terms::{Role, Score};
 
-/// What may still change about a resource.
+/// The mutable state of a resource.
 #[derive(Clone, Debug)]
 pub struct RscNow {
-    /// The role it has. Corrected when roles of promotable instances are chosen.
+    /// The current role. Corrected when the roles of promotable instances are chosen.
     pub orig_role: Role,
-    /// The role it will have; unknown until something decides.
+    /// The next role; unknown until decided.
     pub next_role: Role,
-    /// Where it will be.
+    /// The assigned node.
     pub assigned: Option<NodeIdx>,
-    /// The score of that node in the resource's table at that moment.
+    /// The assigned node's score in the resource's table at assignment time.
     pub assigned_score: Score,
-    /// No decision yet.
+    /// Whether assignment is still pending.
     pub unassigned: bool,
-    /// A decision is under way (loop guard).
+    /// Whether assignment is in progress (recursion guard).
     pub assigning: bool,
-    /// Its preferences are being collected (loop guard).
+    /// Whether its preferences are being merged (recursion guard).
     pub merging: bool,
-    /// May we touch it?
+    /// Whether the cluster manages the resource.
     pub managed: bool,
-    /// Nothing more is done about it.
+    /// Whether further actions on the resource are blocked.
     pub blocked: bool,
-    /// Something of it failed.
+    /// Whether the resource has failed.
     pub failed: bool,
-    /// It failed in a way that needs a stop.
+    /// Whether recovery from the failure requires a stop.
     pub stop_if_failed: bool,
-    /// Ended without a node by a final assignment: existing actions follow. rules/actions §3.6
+    /// Whether the final assignment left it without a node; its existing actions are updated
+    /// accordingly. rules/actions §3.6
     pub dropped: bool,
-    /// Priority, replaced by promotion scores for a while.
+    /// Priority; temporarily replaced by promotion scores.
     pub priority: Score,
-    /// What decides who is promoted.
+    /// The score that determines which instances are promoted.
     pub promotion_priority: Score,
-    /// Role sorting of this clone has begun.
+    /// Whether sorting this clone's instances for promotion has begun.
     pub roles_sorted: bool,
-    /// Promotion scores were added to its instances' tables.
+    /// Whether promotion scores have been added to its instances' tables.
     pub promotion_added: bool,
-    /// Probed only where its table says so.
+    /// Whether it is probed only on nodes marked for exclusive discovery in its table.
     pub exclusive_discovery: bool,
-    /// Members, instances or replica parts in their present order.
+    /// Members, instances or replica parts, in their current order.
     pub children: Vec<RscIdx>,
-    /// A move caught half-way: from.
+    /// Source node of a partial migration.
     pub migration_source: Option<NodeIdx>,
-    /// A move caught half-way: to.
+    /// Target node of a partial migration.
     pub migration_target: Option<NodeIdx>,
-    /// A start is under way or its agent changed.
+    /// Whether a start is pending or the resource's agent changed.
     pub start_pending: bool,
-    /// New parameters are to be loaded without a restart.
+    /// Whether new parameters are to be applied by a reload instead of a restart.
     pub reload: bool,
-    /// Loop state of the restart steps.
+    /// Whether restart actions are currently being created.
     pub restarting: bool,
-    /// Only the unexpected extra copies are stopped.
+    /// Whether only the unexpected active copies are stopped.
     pub stop_unexpected: bool,
-    /// Where it is locked while that node is shut down, and since when.
+    /// The node it is locked to by a shutdown lock, and the lock time.
     pub lock: Option<(NodeIdx, i64)>,
 }
 
-/// What may still change about a node.
+/// The mutable state of a node.
 #[derive(Clone, Debug)]
 pub struct NodeNow {
-    /// Can run actions.
+    /// Whether the node can run actions.
     pub online: bool,
-    /// Must be fenced before what it ran may start elsewhere.
+    /// Whether the node must be fenced before its resources may start elsewhere.
     pub unclean: bool,
-    /// Wants to leave.
+    /// Whether the node has requested shutdown.
     pub shutdown: bool,
-    /// Its connection (or its machine) has to be reset.
+    /// Whether its remote connection (or its container) must be reset.
     pub remote_reset: bool,
-    /// How many primitives were assigned to it in this run.
+    /// Number of primitives assigned to the node in this run.
     pub load: u32,
-    /// Has its name among its attributes, where colocations look for it.
+    /// Whether the node has the `#uname` attribute, which colocations use.
     pub named: bool,
-    /// How many names come before its own, byte by byte: the last thing that decides between two nodes. (rules/placement §4.2)
+    /// Position in the bytewise order of node names; the final tie-breaker between nodes.
+    /// (rules/placement §4.2)
     pub rank: u32,
 }
 
-/// All resources and nodes as they are now.
+/// The current state of all resources and nodes.
 #[derive(Clone, Debug)]
 pub struct Now {
-    /// By `RscIdx`.
+    /// Resource state, indexed by `RscIdx`.
     pub rscs: IdxVec<RscIdx, RscNow>,
-    /// By `NodeIdx`.
+    /// Node state, indexed by `NodeIdx`.
     pub nodes: IdxVec<NodeIdx, NodeNow>,
 }
 
 impl Now {
-    /// As the facts have it.
+    /// Creates the initial state from the facts.
     #[must_use]
     pub fn new(facts: &Facts) -> Now {
         let rscs = IdxVec::from_fn(facts.rscs.len(), |at| {
@@ -144,20 +146,20 @@ impl Now {
         Now { rscs, nodes }
     }
 
-    /// Can resources run there? rules/placement §4.1
+    /// Whether resources can run on the node. rules/placement §4.1
     #[must_use]
     pub fn available(&self, facts: &Facts, node: NodeIdx) -> bool {
         let (now, fact) = (&self.nodes[node], &facts.nodes[node]);
         now.online && !now.shutdown && !now.unclean && !fact.standby && !fact.maintenance
     }
 
-    /// Online and not waiting for fencing.
+    /// Whether the node is online and not awaiting fencing.
     #[must_use]
     pub fn clean(&self, node: NodeIdx) -> bool {
         self.nodes[node].online && !self.nodes[node].unclean
     }
 
-    /// The one active node to use when a single one is wanted. rules/placement §2.2
+    /// Returns the active node to use when a single one is needed. rules/placement §2.2
     #[must_use]
     pub fn current(&self, facts: &Facts, rsc: RscIdx) -> Option<NodeIdx> {
         let fact = &facts.rscs[rsc];
@@ -202,7 +204,7 @@ impl Now {
             .or(active.first().copied())
     }
 
-    /// How many active nodes there are, and how many of them are online and clean.
+    /// Returns the number of active nodes, and how many of them are online and clean.
     #[must_use]
     pub fn active_counts(&self, facts: &Facts, rsc: RscIdx) -> (usize, usize) {
         let active = &facts.rscs[rsc].active;
@@ -212,7 +214,7 @@ impl Now {
         )
     }
 
-    /// The nodes something is assigned to: a primitive's one, a collective's members' ones.
+    /// Returns the assigned node of a primitive, or those of a collective's members.
     #[must_use]
     pub fn assigned_nodes(&self, rsc: RscIdx) -> Vec<NodeIdx> {
         let mut nodes = Vec::new();
@@ -235,7 +237,7 @@ impl Now {
         }
     }
 
-    /// The one node something is assigned to, none if there are several.
+    /// Returns the resource's assigned node if there is exactly one.
     #[must_use]
     pub fn single_assigned(&self, rsc: RscIdx) -> Option<NodeIdx> {
         let now = &self.rscs[rsc];
@@ -248,7 +250,7 @@ impl Now {
         }
     }
 
-    /// The one node something is active on, none if there are several.
+    /// Returns the resource's active node if there is exactly one.
     #[must_use]
     pub fn single_active(&self, facts: &Facts, rsc: RscIdx) -> Option<NodeIdx> {
         let mut nodes: Vec<NodeIdx> = Vec::new();
@@ -274,7 +276,8 @@ impl Now {
         }
     }
 
-    /// The highest role now (or next) among what is inside; bundles have none. rules/actions §1.6
+    /// Returns the highest current (or next) role of the resource's primitives; unknown for
+    /// bundles. rules/actions §1.6
     #[must_use]
     pub fn state(&self, facts: &Facts, rsc: RscIdx, next: bool) -> Role {
         let now = &self.rscs[rsc];
@@ -296,7 +299,7 @@ impl Now {
         }
     }
 
-    /// Is it, or anything inside of it, blocked?
+    /// Whether the resource or any descendant is blocked.
     #[must_use]
     pub fn any_blocked(&self, rsc: RscIdx) -> bool {
         self.rscs[rsc].blocked
@@ -306,7 +309,7 @@ impl Now {
                 .any(|child| self.any_blocked(*child))
     }
 
-    /// Is it, or anything inside of it, failed?
+    /// Whether the resource or any descendant has failed.
     #[must_use]
     pub fn any_failed(&self, rsc: RscIdx) -> bool {
         self.rscs[rsc].failed
@@ -316,7 +319,7 @@ impl Now {
                 .any(|child| self.any_failed(*child))
     }
 
-    /// Is it, or anything inside of it, active anywhere?
+    /// Whether the resource or any descendant is active on any node.
     #[must_use]
     pub fn active_anywhere(&self, facts: &Facts, rsc: RscIdx) -> bool {
         !facts.rscs[rsc].active.is_empty()
@@ -326,7 +329,7 @@ impl Now {
                 .any(|child| self.active_anywhere(facts, *child))
     }
 
-    /// All primitives inside (or itself), depth first in present order.
+    /// Returns the resource's primitives (itself for a primitive), depth first in current order.
     #[must_use]
     pub fn leaves(&self, rsc: RscIdx) -> Vec<RscIdx> {
         let mut found = Vec::new();

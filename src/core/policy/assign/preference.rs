@@ -1,6 +1,6 @@
-//! COLOCATION SCORES, dependent to primary: what those who will have to follow would prefer counts already when
-//! the one they follow is placed. Preferences travel through whole chains of colocations, each link scaling them.
-//! rules/placement §10.5
+//! Colocation scores from dependent to primary: the preferences of dependents are taken into
+//! account when their primary is placed. Preferences propagate through chains of colocations and
+//! are scaled at each link. rules/placement §10.5
 
 use super::super::facts::Kind;
 use super::super::report::Cause;
@@ -9,18 +9,18 @@ use super::colocation::{Place, attr, influences, this_with, with_this};
 use super::{Assign, criteria};
 use crate::terms::Score;
 
-/// Which way and how preferences are collected.
+/// Direction and options for merging preferences.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Mode {
-    /// Along "this with" lists, to primaries; otherwise to dependents.
+    /// Follow "this with" colocations to primaries; otherwise follow colocations to dependents.
     pub(super) this_with: bool,
-    /// What would drop a usable node below zero only makes it a last resort.
+    /// A score that would drop a usable node below zero only makes that node a last resort.
     pub(super) nonneg: bool,
-    /// Give up what leaves no usable node.
+    /// Discard a merge that leaves no usable node.
     pub(super) active: bool,
 }
 
-/// A table under way, with the nodes that became a last resort.
+/// A table being merged, and the nodes that have become a last resort.
 #[derive(Clone)]
 pub(super) struct Merged {
     pub(super) table: NodeTable,
@@ -36,7 +36,7 @@ impl Merged {
     }
 }
 
-/// The best score that a table offers at each place.
+/// The best score in a table for each colocation attribute value.
 struct Offers<'a> {
     unset: Option<Score>,
     nodes: IdxVec<NodeIdx, Option<Score>>,
@@ -80,14 +80,15 @@ impl<'a> Offers<'a> {
     }
 }
 
-/// A factor in single precision, as the recorded results have it. rules/placement §21.1
+/// Converts a score to a scaling factor, in single precision to match the recorded results.
+/// rules/placement §21.1
 #[expect(clippy::cast_precision_loss, reason = "scores are below 2^24")]
 pub(super) fn factor(score: Score) -> f32 {
     score.value() as f32 / 1_000_000.0
 }
 
 impl Assign<'_> {
-    /// *merge(S, t, T, c, f, mode)*. Without `merged` it starts from nothing.
+    /// *merge(S, t, T, c, f, mode)*. Starts a new table if `merged` is `None`.
     pub(super) fn merge(
         &mut self,
         from: RscIdx,
@@ -181,7 +182,7 @@ impl Assign<'_> {
         result
     }
 
-    /// rules/placement §10.5.1
+    /// Adds the scaled node scores of `from` to the merged table. rules/placement §10.5.1
     fn with_scores_of(
         &self,
         from: RscIdx,
@@ -213,7 +214,7 @@ impl Assign<'_> {
             let here = attr(self.facts, now, attribute, node, on_behalf);
             let score = offers.best(here).unwrap_or(Score::MINUS_INFINITY);
             if scale < 0.0 && score < Score::ZERO {
-                // Two wrongs make a right only for a dependent that has nowhere else to go.
+                // Two negatives yield a positive only if the dependent has no other node.
                 let right = col.zip(colocation).is_some_and(|(col, colocation)| {
                     let usable = self.place.allowed[colocation.dependent]
                         .iter()
@@ -260,14 +261,15 @@ impl Assign<'_> {
         table
     }
 
-    /// Lets a dependent's preferences count for the primary about to be assigned. rules/placement §10.5.3
+    /// Merges a dependent's preferences into those of the primary about to be assigned.
+    /// rules/placement §10.5.3
     pub(super) fn hear_dependent(&mut self, primary: RscIdx, col: ColIdx) {
         if !influences(self.facts, &self.place, col, None) {
             return;
         }
         let colocation = self.place.colocations[col].clone();
         let table = std::mem::take(&mut self.place.allowed[primary]);
-        // The table may be looked at on the way (loops), so it stays in place.
+        // Colocation loops may read the table during the merge, so it stays in place.
         self.place.allowed[primary] = table.clone();
         let clone = matches!(self.facts.rscs[primary].kind, Kind::Clone(_));
         let mode = Mode {
@@ -295,7 +297,8 @@ impl Assign<'_> {
     }
 }
 
-/// f * s, rounded half away from zero, but never lost altogether. rules/placement §10.5.1 step 4
+/// Returns f * s, rounded half away from zero; a non-zero product never rounds to 0.
+/// rules/placement §10.5.1 step 4
 #[expect(
     clippy::cast_precision_loss,
     clippy::cast_possible_truncation,

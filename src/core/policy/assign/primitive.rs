@@ -1,4 +1,5 @@
-//! A primitive: first whom it must be with, then who must be with it, then the best node left. rules/placement §11
+//! Primitive assignment: applies colocations with its primaries, then its dependents' preferences,
+//! then chooses the best remaining node. rules/placement §11
 
 use super::super::facts::QuorumPolicy;
 use super::super::facts::options::PlacementStrategy;
@@ -48,7 +49,8 @@ impl Assign<'_> {
         self.place.now.rscs[rsc].assigned
     }
 
-    /// Mandatory colocations before optional ones; those it follows before those that follow it.
+    /// Applies colocations: mandatory before optional, and within each, primaries before
+    /// dependents.
     fn hear_colocations(&mut self, rsc: RscIdx) {
         let follows = this_with(self.facts, &self.place, &self.place.now, rsc);
         let followed = with_this(self.facts, &self.place, &self.place.now, rsc);
@@ -76,6 +78,7 @@ impl Assign<'_> {
         }
     }
 
+    /// Applies a colocation in which `rsc` is the dependent, assigning the primary first if needed.
     /// rules/placement §11.2
     fn follow(&mut self, rsc: RscIdx, col: ColIdx) {
         let colocation = &self.place.colocations[col];
@@ -109,7 +112,8 @@ impl Assign<'_> {
         }
     }
 
-    /// What has it stopped: a person, a failure, or that no place was found for it when it was looked for before.
+    /// Returns why the resource is to be stopped: its `target-role`, a failure, or an earlier
+    /// assignment that found no node.
     fn why_stopped(&self, rsc: RscIdx) -> Cause {
         let fact = &self.facts.rscs[rsc];
         let mut failures = self.facts.handled.iter().rev();
@@ -140,7 +144,7 @@ impl Assign<'_> {
             return;
         }
         let mut node = node;
-        // What is put back where it is by force was not chosen from the table.
+        // A forced assignment does not take its score from the table.
         let score = match node {
             Some(node) if forced => self.facts.nodes[node].base_score,
             Some(node) => self.place.allowed[rsc].score(node).unwrap_or(Score::ZERO),
@@ -191,7 +195,8 @@ impl Assign<'_> {
         }
     }
 
-    /// A connection that has a place makes a node. rules/placement §18.6
+    /// Brings a remote node online if its connection is assigned; otherwise marks it as shutting
+    /// down. rules/placement §18.6
     pub(super) fn node_of_connection(&mut self, rsc: RscIdx) {
         if !self.facts.rscs[rsc].flags.connection {
             return;
@@ -212,7 +217,7 @@ impl Assign<'_> {
         }
     }
 
-    /// Does free capacity count?
+    /// Whether the placement strategy considers capacity.
     pub(super) fn by_capacity(&self) -> bool {
         self.facts.options.placement_strategy != PlacementStrategy::Default
     }

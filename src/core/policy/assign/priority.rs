@@ -1,4 +1,5 @@
-//! Who goes first when free capacity counts: by priority, then by how much each wants its node. rules/placement §9.1
+//! Assignment order when capacity is considered: by priority, then by node scores.
+//! rules/placement §9.1
 
 use std::cmp::{Ordering, Reverse};
 

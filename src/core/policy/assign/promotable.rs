@@ -1,5 +1,5 @@
-//! Which instances are promoted: those with the best promotion scores, as far as colocations, tickets and the
-//! number allowed let them. rules/placement §14
+//! Selection of the instances to promote: those with the best promotion scores, subject to
+//! colocations, tickets and promotion limits. rules/placement §14
 
 use std::cmp::Reverse;
 
@@ -13,10 +13,11 @@ use super::colocation::{influences, this_with, with_this};
 use super::preference::{Merged, Mode, factor};
 use crate::terms::{Role, Score};
 
-/// What the names of attributes with promotion scores begin with.
+/// Name prefix of the node attributes that hold promotion scores.
 const PREFIX: &str = "master-";
 
-/// The promotion scores that agents left, by the name of the instance: they are asked for with each instance on each node.
+/// Promotion scores set by agents, indexed by instance name because they are looked up for every
+/// instance on every node.
 #[derive(Debug)]
 pub(super) struct PromotionScores<'a>(ByName<&'a str, Vec<(NodeIdx, &'a str)>>);
 
@@ -40,7 +41,8 @@ impl<'a> PromotionScores<'a> {
 }
 
 impl Assign<'_> {
-    /// Before placement: each instance would rather be where it would be promoted. rules/placement §14.2
+    /// Before assignment, adds promotion scores to node scores so that instances prefer nodes where
+    /// they would be promoted. rules/placement §14.2
     pub(super) fn add_promotion_scores(&mut self, clone: RscIdx) {
         if std::mem::replace(&mut self.place.now.rscs[clone].promotion_added, true) {
             return;
@@ -75,7 +77,8 @@ impl Assign<'_> {
         }
     }
 
-    /// The promotion score of an instance on a node; none is the default, 0. rules/placement §14.1
+    /// Returns an instance's promotion score on a node; `None` means the default, 0.
+    /// rules/placement §14.1
     fn promotion_score(&self, clone: RscIdx, rsc: RscIdx, node: NodeIdx) -> Option<Score> {
         if let Kind::Group(_) = self.facts.rscs[rsc].kind {
             let members = &self.facts.rscs[rsc].children;
@@ -96,7 +99,8 @@ impl Assign<'_> {
         let on = self.attribute_node(rsc, node)?;
         let attribute = |name: &str| self.promotion_scores.get(name, on);
         let name = fact.history_id.as_ref().unwrap_or(&fact.id);
-        // Most instances have no score on most nodes, and where one has, it is asked whether that counts.
+        // Most instances have no score on most nodes, so applicability is checked only when there
+        // is one.
         let text = attribute(name.as_str()).or_else(|| {
             if fact.flags.unique {
                 None
@@ -108,7 +112,8 @@ impl Assign<'_> {
         counts.then(|| Score::parse(text).unwrap_or(Score::ZERO))
     }
 
-    /// Where attributes for the resource on that node are kept: for guests perhaps on the host.
+    /// Returns the node that holds the resource's attributes: `node` itself or, for a guest node,
+    /// possibly its host.
     fn attribute_node(&self, rsc: RscIdx, node: NodeIdx) -> Option<NodeIdx> {
         let on_host = || {
             let meta = &self.facts.rscs[rsc].meta;
@@ -156,7 +161,7 @@ impl Assign<'_> {
             || fact.active.contains(&node)
     }
 
-    /// After placement: roles. rules/placement §14.3 to §14.5
+    /// Chooses the instances' roles after assignment. rules/placement §14.3 to §14.5
     pub(super) fn choose_promoted(&mut self, clone: RscIdx) {
         for (_, entry) in self.place.allowed[clone].iter_mut() {
             entry.count = 0;
@@ -224,7 +229,7 @@ impl Assign<'_> {
         };
     }
 
-    /// rules/placement §14.4
+    /// Sorts the clone's instances by promotion priority. rules/placement §14.4
     fn sort_by_promotion(&mut self, clone: RscIdx) {
         self.place.now.rscs[clone].roles_sorted = true;
         self.place.now.rscs[clone].merging = true;
@@ -310,7 +315,7 @@ impl Assign<'_> {
         self.place.now.rscs[clone].children = keyed.into_iter().map(|(_, _, rsc)| rsc).collect();
     }
 
-    /// rules/placement §14.5
+    /// Sets the next role of each instance, in promotion order. rules/placement §14.5
     fn choose_roles(&mut self, clone: RscIdx) {
         let Some(fact) = self.facts.rscs[clone].clone_facts().copied() else {
             return;

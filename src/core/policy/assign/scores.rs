@@ -1,4 +1,4 @@
-//! The arithmetic of allowed-node tables: add, ban, and the lines that show them.
+//! Operations on allowed-node tables: adding scores, banning nodes, and producing score lines.
 
 use super::super::report::{Cause, Contribution, ScoreLine};
 use super::super::{NodeIdx, NodeTable, RscIdx};
@@ -6,7 +6,8 @@ use super::Assign;
 use crate::terms::Score;
 
 impl Assign<'_> {
-    /// *add(r, node, s)*: children first, then itself; a node never mentioned enters with its base score. rules/placement §2.4
+    /// *add(r, node, s)*: adds to the children first, then to the resource. A new entry starts with
+    /// the node's base score. rules/placement §2.4
     pub(super) fn add(&mut self, rsc: RscIdx, node: NodeIdx, score: Score, cause: &Cause) {
         for at in 0..self.place.now.rscs[rsc].children.len() {
             let child = self.place.now.rscs[rsc].children[at];
@@ -18,7 +19,7 @@ impl Assign<'_> {
         self.note(rsc, Some(node), score, cause);
     }
 
-    /// *add(r, all, s)*: for every node of the node list. rules/placement §2.4
+    /// *add(r, all, s)*: adds the score for every node in the node list. rules/placement §2.4
     pub(super) fn add_everywhere(&mut self, rsc: RscIdx, score: Score, cause: &Cause) {
         self.add_all(rsc, score);
         self.note(rsc, None, score, cause);
@@ -44,7 +45,7 @@ impl Assign<'_> {
         }
     }
 
-    /// Remembers where a score came from.
+    /// Records the source of a score.
     pub(super) fn note(&mut self, rsc: RscIdx, node: Option<NodeIdx>, score: Score, cause: &Cause) {
         if self.record {
             self.place.contributions.push(Contribution {
@@ -56,19 +57,19 @@ impl Assign<'_> {
         }
     }
 
-    /// Is any entry usable: an available node with a score of 0 or more?
+    /// Whether the table has a usable entry: an available node with a score of 0 or more.
     pub(super) fn any_usable(&self, table: &NodeTable) -> bool {
         table
             .iter()
             .any(|(node, entry)| self.usable(node, entry.score))
     }
 
-    /// *available0*. rules/placement §4.1
+    /// *available0*: whether the node is available and the score is 0 or more. rules/placement §4.1
     pub(super) fn usable(&self, node: NodeIdx, score: Score) -> bool {
         score >= Score::ZERO && self.place.now.available(self.facts, node)
     }
 
-    /// The score lines of a resource and all it contains. rules/placement §20.1
+    /// Adds the score lines of a resource and its descendants. rules/placement §20.1
     pub(super) fn print(&mut self, stage: &'static str, rsc: RscIdx) {
         if self.facts.rscs[rsc].flags.removed || !self.facts.context.scores {
             return;

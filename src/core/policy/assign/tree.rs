@@ -1,4 +1,4 @@
-//! Small questions about the resource tree that only this side of the policy asks.
+//! Resource tree queries used only by this part of the policy engine.
 
 use super::super::facts::failcount::FailQuery;
 use super::super::facts::{Facts, Kind};
@@ -6,7 +6,7 @@ use super::super::{NodeIdx, RscIdx};
 use crate::terms::Score;
 
 impl Facts {
-    /// The bundled instance in a replica's container.
+    /// Returns the bundled instance in a replica's container.
     #[must_use]
     pub fn bundled_of(&self, container: RscIdx) -> Option<RscIdx> {
         if !self.rscs[container].flags.replica_container {
@@ -20,7 +20,8 @@ impl Facts {
             .child
     }
 
-    /// Do a collective's instances only wait for their neighbours?
+    /// Whether a collective is interleaved, so that its instances depend only on instances on the
+    /// same node.
     #[must_use]
     pub fn interleave(&self, rsc: RscIdx) -> bool {
         match &self.rscs[rsc].kind {
@@ -30,8 +31,8 @@ impl Facts {
         }
     }
 
-    /// The effective fail count of a resource on a node with those of what it launches, and when the last failure
-    /// was. rules/placement §6.5
+    /// Returns a resource's effective fail count on a node, including resources it launches, and
+    /// the time of the last failure. rules/placement §6.5
     #[must_use]
     pub fn failures(&self, rsc: RscIdx, node: NodeIdx) -> (Score, i64) {
         let query = FailQuery {
@@ -43,7 +44,7 @@ impl Facts {
     }
 }
 
-/// Is the text one of those that mean true? rules/input §1.1
+/// Whether the text is one of the spellings of true. rules/input §1.1
 pub(in super::super) fn is_true(text: &str) -> bool {
     ["true", "on", "yes", "y", "1"]
         .iter()

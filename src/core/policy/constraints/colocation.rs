@@ -12,24 +12,25 @@ use crate::policy::task::Task;
 use crate::terms::{Role, Score, text};
 use crate::xml::Element;
 
-/// The dependent wants to be where the primary is (or is not).
+/// A colocation: places the dependent with (or away from) the primary.
 #[derive(Debug, Clone)]
 pub struct Colocation {
     /// Id of the constraint or set, or an internal `#...` name.
     pub id: Str,
-    /// Who follows.
+    /// The resource that is placed relative to the primary.
     pub dependent: RscIdx,
-    /// Whom.
+    /// The resource that the dependent is placed relative to.
     pub primary: RscIdx,
-    /// Never 0.
+    /// The score; never 0.
     pub score: Score,
-    /// Nodes count as the same place when this attribute is equal; `#uname` by default.
+    /// Nodes with the same value of this attribute are treated as the same location; `#uname` by
+    /// default.
     pub node_attribute: Str,
-    /// Role of the dependent that it is limited to; Unknown = any.
+    /// The dependent role that the colocation applies to; Unknown means any.
     pub dependent_role: Role,
-    /// Role of the primary that it is limited to; Unknown = any.
+    /// The primary role that the colocation applies to; Unknown means any.
     pub primary_role: Role,
-    /// Whether the dependent's preferences always count for the primary (rules/placement §10.5.2).
+    /// Whether the dependent's preferences always influence the primary (rules/placement §10.5.2).
     pub influence: bool,
     /// Configured (true) or internal (false).
     pub explicit: bool,
@@ -37,11 +38,11 @@ pub struct Colocation {
 
 /// Ids of internal colocations (rules/placement §8).
 pub mod internal {
-    /// A group member with the one before it.
+    /// Colocates a group member with the preceding member.
     pub const GROUP_MEMBERS: &str = "#group-members";
-    /// A resource with what launches it.
+    /// Colocates a resource with its launcher.
     pub const WITH_CONTAINER: &str = "#resource-with-container";
-    /// A bundle's address with its container.
+    /// Colocates a bundle's IP address with its container.
     pub const IP_WITH_CONTAINER: &str = "#ip-with-container";
 }
 
@@ -96,7 +97,7 @@ pub(super) fn read(reader: &mut Reader<'_>, element: &Element) {
     }
 }
 
-/// What the records made from one constraint have in common.
+/// The fields shared by all colocations created from one constraint.
 struct Pair {
     id: Str,
     score: Score,
@@ -120,7 +121,8 @@ impl Pair {
     }
 }
 
-/// Started and nothing are any role. Something that is no role makes the constraint void.
+/// Parses a constraint role. A missing role and Started mean any role. An invalid role returns
+/// `None`, which voids the constraint.
 pub(super) fn role(text: Option<&str>) -> Option<Role> {
     match text {
         None => Some(Role::Unknown),
@@ -266,8 +268,9 @@ impl Reader<'_> {
         }
     }
 
-    /// What may never be together changes places in order: the one leaves a node before the other comes.
-    /// The spec has no section on it. Case: anti-colocation-order, anti-colocation-promoted.
+    /// Adds orderings for a mandatory anti-colocation: one resource leaves a node before the other
+    /// arrives. Not covered by the spec; see the cases anti-colocation-order and
+    /// anti-colocation-promoted.
     fn apart(
         &mut self,
         (first, first_role): (RscIdx, Role),
@@ -292,7 +295,7 @@ impl Reader<'_> {
         }
     }
 
-    /// An internal colocation.
+    /// Adds an internal colocation.
     pub(super) fn implied_colocation(
         &mut self,
         id: &'static str,
@@ -335,7 +338,7 @@ impl Reader<'_> {
     }
 }
 
-/// Order in a resource's lists, by the other resource. // rules/placement §7.5
+/// Sort order of a resource's colocation lists, by the other resource. // rules/placement §7.5
 #[must_use]
 pub fn storage_order(a: &Rsc, b: &Rsc) -> Ordering {
     let clone = |rsc: &Rsc| rsc.clone_facts().is_some() && rsc.flags.promotable;

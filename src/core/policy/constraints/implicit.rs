@@ -1,5 +1,6 @@
-//! What nobody wrote: a group starts in order, an instance starts before it is promoted, a guest lives in its
-//! container (rules/placement §8; rules/actions §8.1, §9).
+//! Implicit constraints: for example, a group starts in order, an instance starts before it is
+//! promoted, and a guest node is colocated with its container (rules/placement §8;
+//! rules/actions §8.1, §9).
 
 use super::colocation::internal;
 use super::ordering::{Kinds, OrderItem};
@@ -16,7 +17,7 @@ const GATES: Kinds = Kinds::FIRST_GATES;
 const SHOWS_FIRST: Kinds = Kinds::THEN_SHOWS_FIRST;
 const SHOWS_THEN: Kinds = Kinds::FIRST_SHOWS_THEN;
 
-/// All implicit constraints of a resource and what is below it.
+/// Adds all implicit constraints of a resource and its descendants.
 pub(super) fn resource(reader: &mut Reader<'_>, rsc: RscIdx) {
     match &reader.facts.rscs[rsc].kind {
         Kind::Primitive => primitive(reader, rsc),
@@ -269,7 +270,7 @@ fn clone(reader: &mut Reader<'_>, rsc: RscIdx) {
     }
 }
 
-/// The seven that a promotable clone and its bundle share. // rules/actions §9.5
+/// Adds the seven orderings common to a promotable clone and its bundle. // rules/actions §9.5
 fn promotable_whole(reader: &mut Reader<'_>, rsc: RscIdx) {
     reader.pair(rsc, Task::STOPPED, rsc, Task::START, ORD);
     reader.pair(rsc, Task::STOPPED, rsc, Task::PROMOTE, ORD);

@@ -13,33 +13,34 @@ use crate::policy::report::Cause;
 use crate::terms::{Role, Score, text};
 use crate::xml::Element;
 
-/// Roles that survive parsing as a filter (rules/placement §7.3).
+/// The role filters that remain after parsing (rules/placement §7.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RoleFilter {
-    /// Only for promotion scores.
+    /// Applies only to promotion scores.
     Promoted,
-    /// Only where the target role is Stopped.
+    /// Applies only if the target role is Stopped.
     Stopped,
 }
 
-/// A resource likes or dislikes nodes.
+/// A location constraint: node scores for one resource.
 #[derive(Debug, Clone)]
 pub struct Location {
     /// Id of the element, or the name of the health strategy.
     pub id: Str,
     /// The resource.
     pub rsc: RscIdx,
-    /// Role that it is limited to.
+    /// The role that the constraint is limited to.
     pub role: Option<RoleFilter>,
-    /// Raises the probe mode of the entries.
+    /// The `resource-discovery` mode; can only raise that of the table entries.
     pub discovery: Discovery,
-    /// Nodes and scores; empty where a rule matches no node.
+    /// Nodes and scores; empty if a rule matches no node.
     pub nodes: Vec<(NodeIdx, Score)>,
-    /// Where it came from.
+    /// The source of the constraint.
     pub cause: Cause,
 }
 
-/// Node health becomes location constraints, before any configured one. // rules/placement §6.2
+/// Turns node health into location constraints, ahead of the configured ones.
+/// // rules/placement §6.2
 pub(super) fn health(reader: &mut Reader<'_>) {
     let facts = reader.facts;
     let strategy = facts.options.health_strategy.name();
@@ -138,7 +139,7 @@ fn by_pattern(reader: &mut Reader<'_>, element: &Element, pattern: &str) {
     }
 }
 
-/// What a set or pattern adds to the element.
+/// Values that a resource set or pattern supplies in addition to the element.
 #[derive(Default)]
 struct Given<'a> {
     role: Option<&'a str>,
@@ -161,7 +162,7 @@ fn one(reader: &mut Reader<'_>, element: &Element, rsc: RscIdx, given: &Given<'_
     let score = given.score.or_else(|| element.get("score"));
     let (role, nodes, rule) = match (element.get("node"), score) {
         (Some(node), Some(score)) => {
-            // Nothing is wrong with a node that is yet to come.
+            // An unknown node is not an error: it may be added later.
             let Some(node) = facts.node_by_name(node) else {
                 return;
             };
@@ -214,7 +215,7 @@ fn one(reader: &mut Reader<'_>, element: &Element, rsc: RscIdx, given: &Given<'_
     });
 }
 
-/// The nodes for which a rule passes, with the scores it gives. // rules/placement §7.4
+/// Returns the nodes that satisfy a rule, with their scores. // rules/placement §7.4
 fn by_rule(
     facts: &Facts,
     rsc: RscIdx,

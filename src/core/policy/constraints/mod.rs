@@ -1,7 +1,8 @@
-//! The constraints: what is wanted, as read from the configuration, sets unfolded, plus what nobody wrote.
-//! Enters: `Facts` and the `<constraints>` section.
-//! Leaves: `Constraints`: locations, colocations, orderings, tickets, with the ids they came from.
-//! May touch: nothing; it is pure.
+//! Constraints read from the configuration, with resource sets expanded, plus the implicit
+//! constraints.
+//! Inputs: `Facts` and the `<constraints>` section.
+//! Outputs: `Constraints`: locations, colocations, orderings and tickets, with their source ids.
+//! Side effects: none (pure).
 
 pub mod colocation;
 mod implicit;
@@ -23,7 +24,7 @@ use super::report::Warning;
 use super::task::Tasks;
 use crate::xml::Element;
 
-/// Step 2: what is wanted. Frozen when the next step starts.
+/// Result of step 2: all constraints. Immutable once the next step starts.
 #[derive(Debug, Default)]
 pub struct Constraints {
     /// Location constraints in order of creation: health first, then as configured (rules/placement §6.3; applied in
@@ -31,44 +32,45 @@ pub struct Constraints {
     pub locations: Vec<Location>,
     /// Colocations (rules/placement §7.5, §8).
     pub colocations: IdxVec<ColIdx, Colocation>,
-    /// Per resource the colocations where it is the dependent, in storage order (rules/placement §7.5).
+    /// For each resource, the colocations in which it is the dependent, in storage order
+    /// (rules/placement §7.5).
     pub this_with: IdxVec<RscIdx, Vec<ColIdx>>,
-    /// Per resource the colocations where it is the primary, in storage order.
+    /// For each resource, the colocations in which it is the primary, in storage order.
     pub with_this: IdxVec<RscIdx, Vec<ColIdx>>,
     /// Orderings in order of creation: configured ones in document order, then implicit ones in resource list
     /// order, each followed by its migration equivalents (rules/actions §8.1, §8.7, §9, §10).
     pub orderings: Vec<OrderItem>,
-    /// The tasks that they name.
+    /// The tasks that the orderings refer to.
     pub tasks: Tasks,
     /// Pseudo-actions of "one or more" orderings (rules/actions §10.2, §10.3).
     pub gates: IdxVec<GateIdx, Gate>,
     /// Ticket constraints (rules/placement §17).
     pub tickets: Vec<TicketConstraint>,
-    /// What missing tickets do, in order; the assignment applies it before anything else (rules/placement §17).
+    /// Effects of missing tickets, in order; assignment applies them first (rules/placement §17).
     pub ticket_effects: Vec<TicketEffect>,
     /// Bans that launchers and connections imply, applied between the node criteria and the assignment, in
     /// order (rules/placement §8).
     pub implicit_bans: Vec<ImplicitBan>,
-    /// What was wrong in the configuration.
+    /// Configuration problems found while reading.
     pub warnings: Vec<Warning>,
 }
 
-/// A ban that nobody wrote (rules/placement §8 "Primitive r"). Only entries that exist are changed.
+/// An implicit ban (rules/placement §8 "Primitive r"). Changes only existing table entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ImplicitBan {
-    /// The resource launches a guest, so it may not run on a Pacemaker Remote node that has a connection; also
-    /// for connections and fence devices themselves.
+    /// The resource launches a guest node, so it may not run on a Pacemaker Remote node that has a
+    /// connection. Also applies to connections and fence devices.
     NotOnRemote(RscIdx),
-    /// The first resource lives in what the connection connects to: every other node is banned.
+    /// The resource runs on the connection's node; every other node is banned.
     OnlyOn {
         /// The resource.
         rsc: RscIdx,
-        /// The connection whose node it must be on.
+        /// The connection whose node the resource must run on.
         connection: RscIdx,
     },
 }
 
-/// About so many orderings a resource has: a list that grows is copied again and again.
+/// Estimated number of orderings per resource. Used to preallocate and avoid repeated copying.
 const ORDERINGS_EACH: usize = 16;
 
 /// Reads the constraints of a CIB. // rules/placement §1.1 points 2, 3 and 5
@@ -107,11 +109,12 @@ pub fn read(facts: &Facts, cib: &Element) -> Constraints {
     reader.out
 }
 
-/// The constraints in the making.
+/// State for building `Constraints`.
 struct Reader<'a> {
     facts: &'a Facts,
     out: Constraints,
-    /// Unmanaged by a ticket, before the implicit constraints are made (rules/placement §8, §17).
+    /// Resources made unmanaged by a ticket before the implicit constraints are created
+    /// (rules/placement §8, §17).
     frozen: BTreeSet<RscIdx>,
 }
 

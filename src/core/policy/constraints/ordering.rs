@@ -1,4 +1,5 @@
-//! Orderings between actions, before the actions exist (rules/actions §1.4, §1.5).
+//! Ordering constraints between actions, defined before the actions exist
+//! (rules/actions §1.4, §1.5).
 
 use std::fmt;
 use std::ops::{BitOr, BitOrAssign};
@@ -15,11 +16,11 @@ use crate::typed_index;
 use crate::xml::Element;
 
 typed_index! {
-    /// A "one or more" pseudo-action in `Constraints::gates`.
+    /// Index of a "one or more" pseudo-action in `Constraints::gates`.
     GateIdx;
 }
 
-/// A set of edge kinds (rules/actions §1.4 says what each means).
+/// A set of edge kinds, each defined in rules/actions §1.4.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Kinds(u32);
 
@@ -33,47 +34,48 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// If both are in the graph, then waits for first.
+    /// If both are in the graph, `then` waits for `first`.
     ORD = 0;
-    /// If first is required, then becomes required.
+    /// If `first` is required, `then` becomes required.
     FIRST_PULLS = 1;
-    /// Like `FIRST_PULLS`, limited to the node of first.
+    /// Like `FIRST_PULLS`, but limited to the node of `first`.
     FIRST_PULLS_LOCAL = 2;
-    /// If then is required, first becomes unmigratable when then is.
+    /// If `then` is required, `first` becomes required, and also unmigratable if `then` is.
     THEN_PULLS = 3;
-    /// The same where then's resource is promoted.
+    /// Like `THEN_PULLS`, but only if the resource of `then` is promoted.
     PROMOTED_THEN_PULLS = 4;
-    /// If first is not runnable, then is not.
+    /// If `first` is unrunnable, so is `then`.
     FIRST_GATES = 5;
-    /// Links of a live migration.
+    /// Links the actions of a live migration.
     MIG_CHAIN = 6;
-    /// If first is not runnable, then becomes a real action.
+    /// If `first` is unrunnable, `then` becomes a real action.
     ELSE_REAL = 7;
-    /// Stop before start of a restart.
+    /// Orders the stop of a restart before its start.
     RESTART_STOP = 8;
-    /// Asymmetrical mandatory.
+    /// A mandatory asymmetric ordering.
     ONE_WAY = 9;
-    /// First counts toward then's minimum.
+    /// `first` counts towards the minimum number of runnable predecessors of `then`.
     MIN_RUN = 10;
-    /// Start of a bundle's container before the probe of its connection.
+    /// Orders the start of a bundle's container before the probe of its connection.
     NESTED_PROBE = 11;
-    /// Never at the same time.
+    /// The actions never run concurrently.
     SERIAL = 12;
-    /// Only if both are on the same node.
+    /// Applies only if both actions are on the same node.
     SAME_NODE = 13;
-    /// Utilization.
+    /// A utilization ordering.
     LOAD = 14;
-    /// Only if first is not migratable.
+    /// Applies only if `first` is not migratable.
     IF_UNMIGRATABLE = 15;
-    /// If then is required, first is shown.
+    /// If `then` is required, `first` is included in the graph.
     THEN_SHOWS_FIRST = 16;
-    /// If first is required and runnable, then is shown.
+    /// If `first` is required and runnable, `then` is included in the graph.
     FIRST_SHOWS_THEN = 17;
-    /// Exempt from the check of guests.
+    /// Exempt from the guest node ordering check.
     GUEST_OK = 18;
-    /// If then is required, first becomes optional.
+    /// If `then` is required, `first` becomes optional.
     THEN_CANCELS = 19;
-    /// Only if both are on the same node and first is required: what may never be together.
+    /// Applies only if both actions are on the same node and `first` is required. Used for
+    /// anti-colocations.
     REQ_SAME_NODE = 20;
 }
 
@@ -81,13 +83,13 @@ impl Kinds {
     /// The empty set: a disabled edge.
     pub const NONE: Self = Self(0);
 
-    /// Whether all of `other` are in here.
+    /// Whether the set contains all kinds in `other`.
     #[must_use]
     pub const fn has(self, other: Self) -> bool {
         self.0 & other.0 == other.0
     }
 
-    /// Whether any of `other` is in here.
+    /// Whether the set contains any kind in `other`.
     #[must_use]
     pub const fn any(self, other: Self) -> bool {
         self.0 & other.0 != 0
@@ -99,13 +101,13 @@ impl Kinds {
         self.0 == 0
     }
 
-    /// Without those of `other`.
+    /// Returns the set without the kinds in `other`.
     #[must_use]
     pub const fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }
 
-    /// For constants.
+    /// Returns the union; usable in constants.
     #[must_use]
     pub const fn with(self, other: Self) -> Self {
         Self(self.0 | other.0)
@@ -146,40 +148,41 @@ pub enum OrderEnd {
     Gate(GateIdx),
 }
 
-/// first before then (rules/actions §1.5).
+/// An ordering of `first` before `then` (rules/actions §1.5).
 #[derive(Debug, Clone)]
 pub struct Ordering {
-    /// Id of the constraint or set it came from; none for implicit ones.
+    /// Id of the source constraint or set; `None` for implicit orderings.
     pub id: Option<Str>,
-    /// What comes first.
+    /// The earlier end.
     pub first: OrderEnd,
-    /// What comes after it.
+    /// The later end.
     pub then: OrderEnd,
-    /// What the edge means.
+    /// The semantics of the edge.
     pub kinds: Kinds,
 }
 
-/// Orderings in the order in which edges are made from them.
+/// An entry in the list of orderings. Edges are created in list order.
 #[derive(Debug, Clone)]
 pub enum OrderItem {
     /// An ordering.
     Pair(Ordering),
-    /// For each allowed node of the resource, by name: stop before unfencing before start (rules/actions §8.1 rule 4).
+    /// Orders stop, unfencing and start on each allowed node of the resource, in name order
+    /// (rules/actions §8.1 rule 4).
     Unfencing(RscIdx),
     /// `load_stopped_<node>` orderings of the resource (rules/actions §8.1 rule 5).
     Load(RscIdx),
 }
 
-/// A pseudo-action that runs when at least `min_before` of what comes before it can run.
+/// A pseudo-action that is runnable when at least `min_before` of its predecessors are.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gate {
     /// `one-or-more:<set id>` or `clone-one-or-more:<constraint id>`.
     pub name: String,
-    /// How many must be runnable.
+    /// Minimum number of runnable predecessors.
     pub min_before: u32,
 }
 
-/// How binding an ordering is. // rules/actions §10.1
+/// The `kind` of an ordering constraint. // rules/actions §10.1
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Binding {
     Mandatory,
@@ -187,7 +190,7 @@ enum Binding {
     Serialize,
 }
 
-/// Which way an edge goes.
+/// The direction of an edge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
     Asymmetric,
@@ -440,7 +443,7 @@ fn between(
         }
         return;
     }
-    // Only an explicit `sequential` counts here; backwards, the ends swap.
+    // Only an explicit `sequential` applies here. For the inverse ordering, the ends are swapped.
     let end = |set: &Set, members: &[RscIdx], last: bool| -> Vec<RscIdx> {
         if set.sequential == Some(true) {
             let end = if last {
@@ -463,14 +466,15 @@ fn between(
 }
 
 impl Reader<'_> {
-    /// What is ordered: a start, if nothing is written.
+    /// Returns the task with this name; defaults to start.
     fn task(&mut self, word: Option<&str>) -> Task {
         word.map_or(Task::START, |word| {
             self.out.tasks.named(ActionKind::Resource, word)
         })
     }
 
-    /// What the members of a set do: what is written, or what undoes it.
+    /// Returns the task of a set's members: the configured one or, for the inverse ordering, its
+    /// inverse.
     fn done(&mut self, set: &Set, way: Way) -> Option<Task> {
         let task = self.task(set.action.as_deref());
         match way {
@@ -493,7 +497,8 @@ impl Reader<'_> {
         }));
     }
 
-    /// An ordering between actions of resources, with what it means for live migrations. // rules/actions §8.7
+    /// Adds an ordering between resource actions, and its live migration equivalents.
+    /// // rules/actions §8.7
     pub(super) fn order(
         &mut self,
         id: Option<&Str>,
@@ -515,7 +520,8 @@ impl Reader<'_> {
     }
 }
 
-/// What an ordering between two resources means when either is migrated. // rules/actions §8.7
+/// Returns the equivalent orderings for when either resource is live-migrated.
+/// // rules/actions §8.7
 fn migration_equivalents(
     facts: &Facts,
     (first, first_task): (RscIdx, Task),

@@ -1,4 +1,4 @@
-//! Resource sets, as all kinds of constraints use them, with tags and templates unfolded (rules/placement §7.2).
+//! Resource sets for all constraint types, with tags and templates expanded (rules/placement §7.2).
 
 use super::super::facts::Facts;
 use super::super::index::RscIdx;
@@ -10,7 +10,7 @@ use crate::xml::Element;
 #[derive(Debug, Clone)]
 pub(super) struct Set {
     pub(super) id: Str,
-    /// Names as written, after tags and templates were unfolded.
+    /// The configured resource names, with tags and templates expanded.
     pub(super) refs: Vec<Str>,
     /// `sequential`, if given.
     pub(super) sequential: Option<bool>,
@@ -21,12 +21,12 @@ pub(super) struct Set {
     pub(super) score: Option<Str>,
     pub(super) kind: Option<Str>,
     pub(super) symmetrical: Option<bool>,
-    /// The old attribute `ordering`.
+    /// The legacy `ordering` attribute.
     pub(super) ordering: Option<Str>,
 }
 
 impl Set {
-    /// A set that nobody wrote as one.
+    /// Creates a synthetic set that is not configured as a `resource_set`.
     pub(super) fn of(id: &str, refs: Vec<Str>, sequential: Option<bool>) -> Self {
         Self {
             id: id.into(),
@@ -62,7 +62,7 @@ impl Set {
         }
     }
 
-    /// The resources, as far as the names are known; an unknown one ends the list with an error.
+    /// Resolves the set's names to resources. Returns the first unknown name as the error.
     pub(super) fn resources(&self, facts: &Facts) -> Result<Vec<RscIdx>, Str> {
         self.refs
             .iter()
@@ -71,7 +71,7 @@ impl Set {
     }
 }
 
-/// The sets of a constraint, in order, tags unfolded. // rules/placement §7.2
+/// Reads the sets of a constraint in order, with tags expanded. // rules/placement §7.2
 pub(super) fn read_all(facts: &Facts, constraint: &Element) -> Vec<Set> {
     let document = &facts.context.document;
     let sets: Vec<Set> = constraint
@@ -97,14 +97,14 @@ pub(super) fn read_all(facts: &Facts, constraint: &Element) -> Vec<Set> {
     sets.into_iter().map(unfold).collect()
 }
 
-/// The resources behind a template or tag; a name that is neither, or stands for nothing, is none.
-/// // rules/placement §7.2
+/// Returns the resources of a template or tag, or `None` if the name is neither or has no
+/// resources. // rules/placement §7.2
 pub(super) fn tagged(facts: &Facts, id: &str) -> Option<Vec<Str>> {
     let found = facts.templates.get(id).or_else(|| facts.tags.get(id))?;
     (!found.is_empty()).then(|| found.clone())
 }
 
-/// What one side of a simple constraint names.
+/// The target of one side of a simple constraint.
 pub(super) enum Named {
     /// A resource.
     Rsc(RscIdx),
@@ -112,7 +112,7 @@ pub(super) enum Named {
     Tag(Vec<Str>),
 }
 
-/// What a name in a simple constraint stands for.
+/// Resolves a name in a simple constraint.
 pub(super) fn named(facts: &Facts, id: &str) -> Option<Named> {
     match facts.rsc_named(id) {
         Some(rsc) => Some(Named::Rsc(rsc)),

@@ -1,4 +1,4 @@
-//! Constraints in, lines about what is wanted out.
+//! Tests that parse constraints and compare a text rendering of the result.
 
 use std::fmt::Write;
 
@@ -68,7 +68,7 @@ fn orderings(resources: &str, constraints: &str) -> Vec<String> {
 }
 
 #[test]
-fn colocation_sets_are_unfolded() {
+fn colocation_sets_are_expanded() {
     let sets = |first: &str, second: &str| {
         format!(
             r#"<rsc_colocation id="x" score="5"><resource_set id="s1" {first}><resource_ref id="a"/><resource_ref id="b"/></resource_set>
@@ -125,7 +125,7 @@ fn a_mandatory_ordering_has_its_inverse() {
 }
 
 #[test]
-fn one_of_a_set_may_be_enough() {
+fn require_all_false_creates_a_one_or_more_gate() {
     let sets = r#"<rsc_order id="x"><resource_set id="s1" sequential="false" require-all="false">
         <resource_ref id="a"/><resource_ref id="b"/></resource_set>
         <resource_set id="s2"><resource_ref id="c"/></resource_set></rsc_order>"#;
@@ -142,7 +142,7 @@ fn one_of_a_set_may_be_enough() {
 }
 
 #[test]
-fn a_location_rule_names_the_nodes_for_which_it_passes() {
+fn location_rule_selects_matching_nodes() {
     let rule = r##"<rsc_location id="x" rsc-pattern="^(a)$|d"><rule id="r" score="-INFINITY">
         <expression id="e" attribute="#uname" operation="ne" value="N1"/></rule></rsc_location>"##;
     let (facts, wanted) = read_all(&four(), rule);
@@ -161,7 +161,7 @@ fn a_location_rule_names_the_nodes_for_which_it_passes() {
 }
 
 #[test]
-fn what_names_nothing_is_left_out_with_a_warning() {
+fn constraint_on_unknown_resource_is_skipped_with_a_warning() {
     let (_, wanted) = read_all(
         &four(),
         r#"<rsc_location id="x" rsc="nobody" node="n1" score="1"/>"#,

@@ -8,31 +8,31 @@ use crate::policy::nvtable::Str;
 use crate::terms::Role;
 use crate::xml::Element;
 
-/// What happens when a ticket is lost.
+/// The `loss-policy`: what happens when a ticket is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LossPolicy {
-    /// Stop.
+    /// Stop the resource.
     Stop,
-    /// Demote.
+    /// Demote the resource.
     Demote,
-    /// Fence the nodes where it is active.
+    /// Fence the nodes where the resource is active.
     Fence,
-    /// Leave it as it is.
+    /// Leave the resource as it is.
     Freeze,
 }
 
-/// A resource needs a ticket.
+/// A resource's dependency on a ticket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TicketConstraint {
     /// Id of the `rsc_ticket`.
     pub id: Str,
     /// The ticket.
     pub ticket: Str,
-    /// The resource named (collectives are not unfolded here).
+    /// The referenced resource (collectives are not expanded here).
     pub rsc: RscIdx,
-    /// Role that it is limited to; Unknown = any.
+    /// The role that the constraint is limited to; Unknown means any.
     pub role: Role,
-    /// What to do on loss.
+    /// The action to take when the ticket is lost.
     pub policy: LossPolicy,
     /// Whether the ticket is granted now.
     pub granted: bool,
@@ -40,25 +40,26 @@ pub struct TicketConstraint {
     pub standby: bool,
 }
 
-/// What a missing ticket does to a primitive at once.
+/// The immediate effect of a missing ticket on a primitive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TicketEffect {
-    /// Position in `Constraints::tickets`.
+    /// Index into `Constraints::tickets`.
     pub constraint: usize,
     /// The primitive.
     pub rsc: RscIdx,
-    /// What.
+    /// The kind of effect.
     pub kind: TicketEffectKind,
 }
 
 /// The kinds of effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TicketEffectKind {
-    /// add(r, all, -INF).
+    /// Ban the resource from all nodes: add(r, all, -INF).
     Ban,
-    /// Unmanaged and blocked.
+    /// Make the resource unmanaged and blocked.
     Freeze,
-    /// Fence these nodes (the reason is "deadman ticket was lost"); a ban of its own comes before.
+    /// Fence these nodes (with the reason "deadman ticket was lost"). Preceded by a separate `Ban`
+    /// effect.
     Fence(Vec<NodeIdx>),
 }
 

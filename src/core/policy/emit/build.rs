@@ -1,4 +1,4 @@
-//! Synapses: every action that is in the graph, with what it waits for. rules/actions §17.1, §18
+//! Builds the synapses: every action in the graph, with its inputs. rules/actions §17.1, §18
 
 use std::sync::Arc;
 
@@ -15,7 +15,8 @@ use crate::graph::{
 };
 use crate::terms::{RscId, Score, Str, span};
 
-/// The graph of a settled plan. Notifications are the last actions to be made.
+/// Builds the graph of a plan after propagation. Notify actions are created here, as the last
+/// actions.
 #[must_use]
 pub fn graph(facts: &Facts, place: &Placement, plan: &mut Plan) -> Graph {
     let options = &facts.options;
@@ -29,7 +30,8 @@ pub fn graph(facts: &Facts, place: &Placement, plan: &mut Plan) -> Graph {
         .copied()
         .filter(|at| *at > facts.now_s)
         .min();
-    // An action is large, and room that is not used costs nothing. Notifications are still to come.
+    // Preallocate generously: actions are large, unused capacity is free, and notifications are yet
+    // to be added.
     let required = plan.required();
     let room = required + required / 2 + 64;
     let mut build = Build {
@@ -69,27 +71,28 @@ struct Build<'a> {
     plan: &'a mut Plan,
     synapses: Vec<Synapse>,
     names: Names,
-    /// Resources as actions name them, once they are named.
+    /// Cache of the resource references used in actions.
     rscs: IdxVec<RscIdx, Option<Arc<RscRef>>>,
     seen: Seen,
 }
 
-/// A set of actions that is emptied for each action of the graph.
+/// A set of actions that is cleared for each action of the graph.
 #[derive(Default)]
 struct Seen {
-    /// Which round each was last put in.
+    /// The round in which each action was last inserted.
     rounds: Vec<u32>,
     round: u32,
 }
 
 impl Seen {
-    /// Empties it, with room for so many actions. There are fewer than 2^32 rounds: one for each of as many actions.
+    /// Clears the set and sizes it for `actions` entries. The counter cannot overflow: there is one
+    /// round per action, and fewer than 2^32 actions.
     fn begin(&mut self, actions: usize) {
         self.round += 1;
         self.rounds.resize(actions, 0);
     }
 
-    /// Puts an action in; false if it was there.
+    /// Inserts an action. Returns false if it was already present.
     fn insert(&mut self, idx: ActIdx) -> bool {
         std::mem::replace(&mut self.rounds[idx.0 as usize], self.round) != self.round
     }
@@ -152,7 +155,8 @@ impl Build<'_> {
         }
     }
 
-    /// The nodes of a clone's table, by name, without those that probing took away.
+    /// Returns the nodes in a clone's table in name order, except those removed by probe
+    /// scheduling.
     fn allowed(&self, clone: RscIdx) -> Vec<NodeIdx> {
         let listed = |node: &NodeIdx| {
             self.place.allowed[clone].contains(*node)
@@ -183,7 +187,7 @@ impl Build<'_> {
         }
     }
 
-    /// What the action waits for, ascending.
+    /// Returns the action's inputs in ascending order.
     fn inputs(&mut self, idx: ActIdx) -> Vec<ActionId> {
         let mut inputs = Vec::new();
         self.seen.begin(self.plan.len());
@@ -269,12 +273,12 @@ impl Build<'_> {
     }
 }
 
-/// A delay option in milliseconds; one that does not parse counts as the default.
+/// Parses a delay option into milliseconds, falling back to the default if it is invalid.
 fn delay_ms(text: &str) -> u64 {
     span::parse_ms(text).unwrap_or(60_000)
 }
 
-/// Actions that are waited for without being in the graph. rules/actions §17.2
+/// Returns the actions that are referenced as inputs but are not in the graph. rules/actions §17.2
 fn absent(facts: &Facts, plan: &Plan, synapses: &[Synapse]) -> Vec<Action> {
     let mut missing: Vec<ActionId> = synapses
         .iter()
@@ -293,7 +297,7 @@ fn id(idx: ActIdx) -> ActionId {
     ActionId(idx.0 + 1)
 }
 
-/// The text of an action's key.
+/// Formats an action's key.
 pub(super) fn key_text(plan: &Plan, rsc: Option<&str>, key: Key) -> String {
     let interval_ms = match key {
         Key::Op(name, _) if rsc.is_none() => return plan.name(name).to_string(),
@@ -315,7 +319,7 @@ pub(super) fn key_text(plan: &Plan, rsc: Option<&str>, key: Key) -> String {
     [prefix, parts].concat().concat()
 }
 
-/// Who the action is: all that a trigger shows. rules/actions §18.3
+/// Builds an action with only the identifying fields that a trigger shows. rules/actions §18.3
 fn identity(facts: &Facts, plan: &Plan, idx: ActIdx) -> Action {
     let it = plan.get(idx);
     let kind = match it.task {
@@ -363,7 +367,7 @@ fn identity(facts: &Facts, plan: &Plan, idx: ActIdx) -> Action {
     action
 }
 
-/// The cluster node that passes the action on. rules/actions §11.3
+/// Returns the cluster node that routes the action to a remote node. rules/actions §11.3
 fn router(facts: &Facts, plan: &Plan, idx: ActIdx, node: NodeIdx) -> Option<NodeIdx> {
     let it = plan.get(idx);
     if it.task == Task::FENCE || !facts.nodes[node].pacemaker_remote {
@@ -384,7 +388,7 @@ fn router(facts: &Facts, plan: &Plan, idx: ActIdx, node: NodeIdx) -> Option<Node
     Some(if leaving && !moving { began } else { ended })
 }
 
-/// rules/actions §18.4
+/// Builds the resource reference for an action. rules/actions §18.4
 fn rsc_ref(facts: &Facts, rsc: RscIdx) -> RscRef {
     let fact = &facts.rscs[rsc];
     let (id, long_id): (RscId, Option<RscId>) = match &fact.history_id {
@@ -407,7 +411,7 @@ fn rsc_ref(facts: &Facts, rsc: RscIdx) -> RscRef {
     }
 }
 
-/// Nodes that are gone once the action is done. rules/actions §18.4
+/// Returns the nodes that are down once the action completes. rules/actions §18.4
 fn downed(facts: &Facts, plan: &Plan, idx: ActIdx) -> Vec<String> {
     let it = plan.get(idx);
     match (it.task, it.node, it.rsc) {

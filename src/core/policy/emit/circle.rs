@@ -1,13 +1,14 @@
-//! Actions that wait for each other in a circle: none of them is ever begun, nor what waits for them. Orderings that
-//! contradict each other lead there, also where nobody sees it in them: what runs inside of a guest ends before its host
-//! does, so a host must not come after something that may run in the guest.
+//! Detection of dependency cycles. Actions in a cycle never begin, and neither do their dependents.
+//! Cycles come from contradictory orderings, which may not be obvious: resources in a guest node
+//! stop before its container does, so the container must not be ordered after a resource that may
+//! run in the guest.
 //!
-//! The plan is carried out as it is; a person is told which orderings to look at.
+//! The plan is executed unchanged; a warning tells the operator which orderings to check.
 
 use super::super::actions::plan::{ActIdx, Plan};
 use crate::graph::{Action, Graph};
 
-/// What to tell about the circle; nothing if there is none.
+/// Returns a warning that describes a dependency cycle, if there is one.
 pub(in super::super) fn circle(plan: &Plan, graph: &Graph) -> Option<String> {
     let circle = find(graph)?;
     let names: Vec<String> = circle
@@ -41,13 +42,13 @@ pub(in super::super) fn circle(plan: &Plan, graph: &Graph) -> Option<String> {
     ))
 }
 
-/// The actions of one circle, each followed by one that it waits for.
+/// Returns the actions of one cycle, each followed by one that it waits for.
 fn find(graph: &Graph) -> Option<Vec<&Action>> {
-    /// How far an action was followed.
+    /// Depth-first search state of an action.
     #[derive(Clone, Copy, PartialEq, Eq)]
     enum Seen {
         Not,
-        /// By the way that one is on, at this place of it.
+        /// On the current path, at this position.
         OnTheWay(usize),
         ToTheEnd,
     }
@@ -62,7 +63,7 @@ fn find(graph: &Graph) -> Option<Vec<&Action>> {
         Some(place.get(inputs.0 as usize).copied().flatten())
     };
     let mut seen = vec![Seen::Not; synapses.len()];
-    // Where one is, and which input comes next.
+    // The current path: each action and the index of its next input.
     let mut way: Vec<(usize, usize)> = Vec::new();
     for start in 0..synapses.len() {
         if seen[start] != Seen::Not {

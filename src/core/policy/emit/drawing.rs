@@ -1,4 +1,5 @@
-//! The plan as a drawing, with what is optional or can't be done beside what is in the graph. rules/actions §19.1, §19.2
+//! DOT drawing of a plan, including optional and unrunnable actions that are not in the graph.
+//! rules/actions §19.1, §19.2
 
 use std::collections::BTreeSet;
 
@@ -7,8 +8,8 @@ use super::super::facts::Facts;
 use super::build::key_text;
 use crate::graph::{DotEdge, DotNode, Drawing, Graph};
 
-/// Boxes and arrows of a plan whose graph has been built; with `all`, also what is optional; with `numbers`, names
-/// tell the numbers of actions.
+/// Returns the nodes and edges of a plan whose graph has been built. `all` includes optional
+/// actions; `numbers` appends action ids to the labels.
 #[must_use]
 pub fn drawing(facts: &Facts, plan: &Plan, graph: &Graph, all: bool, numbers: bool) -> Drawing {
     let name = |idx: ActIdx| {
@@ -72,7 +73,7 @@ pub fn drawing(facts: &Facts, plan: &Plan, graph: &Graph, all: bool, numbers: bo
     drawing
 }
 
-/// rules/actions §19.1
+/// Returns the label of an action. rules/actions §19.1
 fn name(facts: &Facts, plan: &Plan, idx: ActIdx) -> String {
     let it = plan.get(idx);
     let host = match it.node {

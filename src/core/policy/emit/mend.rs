@@ -1,11 +1,13 @@
-//! Two orders that hold whatever else the plan says. Most plans have them by way of a collective's steps ("all are demoted"
-//! before "promote"); when part of a collective can't be touched, such a step is missing, and with it the order. What
-//! matters is then said directly, between the very actions.
+//! Two safety orderings that are enforced regardless of the plan. Most plans have them through a
+//! collective's pseudo-actions ("demoted" before "promote"). If part of a collective is blocked or
+//! unmanaged, such a pseudo-action is missing, and so is the ordering. It is then added directly
+//! between the affected actions.
 //!
-//! - An instance that makes room is demoted before another one is promoted: never are two promoted that must not be.
-//! - A monitor begins after the start of what it watches, and not in the middle of a restart.
+//! - The outgoing instance is demoted before another is promoted, so that too many are never
+//!   promoted at once.
+//! - A recurring monitor begins after its resource's start, not in the middle of a restart.
 //!
-//! Both are our own: without them plans promote too early. No recorded case is changed by them.
+//! Both are our own rules: without them, plans promote too early. They change no recorded case.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +16,7 @@ use super::super::actions::plan::{ActIdx, Action, Plan, Task};
 use super::super::facts::Facts;
 use crate::graph::{ActionId, ActionKind, Synapse};
 
-/// Adds inputs to synapses where one of the orders is missing.
+/// Adds inputs to synapses that lack one of the two orderings.
 pub(super) fn mend(facts: &Facts, plan: &Plan, synapses: &mut [Synapse]) {
     let mut demotes: BTreeMap<&str, Vec<ActionId>> = BTreeMap::new();
     let mut starts: BTreeMap<RscIdx, Vec<ActionId>> = BTreeMap::new();
@@ -54,14 +56,15 @@ pub(super) fn mend(facts: &Facts, plan: &Plan, synapses: &mut [Synapse]) {
         .enumerate()
         .map(|(at, synapse)| (synapse.action.id, at))
         .collect();
-    // The orders of one action are looked up together.
+    // Group by action, so that its predecessors are computed once.
     wanted.sort_by_key(|(_, then)| *then);
     for of_one in wanted.chunk_by(|one, two| one.1 == two.1) {
         let then = of_one[0].1;
         let before = before(synapses, &place, then);
         for (first, _) in of_one {
             let is_there = before.contains(first);
-            // The other way round: the orders contradict each other, and one more helps nobody.
+            // If the reverse ordering exists, the orderings conflict and adding this one would not
+            // help.
             if is_there || self::before(synapses, &place, *first).contains(&then) {
                 continue;
             }
@@ -82,13 +85,14 @@ fn planned(plan: &Plan, id: ActionId) -> &Action {
     plan.get(ActIdx(id.0 - 1))
 }
 
-/// What all instances of one thing share, also one that belongs to no clone any more: the id without its number.
+/// Returns the id without its instance number. It is shared by all instances of a resource,
+/// including ones no longer in a clone.
 fn family(facts: &Facts, rsc: RscIdx) -> &str {
     let id = facts.rscs[rsc].id.as_str();
     id.split_once(':').map_or(id, |(base, _)| base)
 }
 
-/// Everything that an action waits for, however indirectly.
+/// Returns all direct and transitive inputs of an action.
 fn before(
     synapses: &[Synapse],
     place: &BTreeMap<ActionId, usize>,
@@ -113,7 +117,8 @@ mod tests {
     use crate::policy::{Input, schedule};
     use crate::xml::{Limits, read::parse};
 
-    /// What two nodes say of a clone; `rows` is what the second one remembers.
+    /// Schedules a clone on two nodes and returns the rule violations. `rows` is the second node's
+    /// history.
     fn broken(clone: &str, scores: &str, rows: &str) -> Vec<String> {
         let state = |id: &str, inside: &str| {
             format!(
@@ -157,7 +162,7 @@ mod tests {
     const PROMOTABLE: &str = r#"<nvpair id="m1" name="promotable" value="true"/>"#;
 
     #[test]
-    fn the_old_one_is_demoted_first_even_when_its_group_is_blocked() {
+    fn old_instance_is_demoted_first_even_if_its_group_is_blocked() {
         let primitive =
             |id: &str| format!(r#"<primitive id="{id}" class="ocf" provider="x" type="S"/>"#);
         let clone = format!(
@@ -172,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_belongs_to_no_clone_any_more_is_demoted_first() {
+    fn removed_instance_is_demoted_first() {
         let unique = r#"<nvpair id="m2" name="globally-unique" value="true"/><nvpair id="m3" name="clone-max" value="1"/>"#;
         let clone = format!(
             r#"<clone id="c"><meta_attributes id="m">{PROMOTABLE}{unique}</meta_attributes><primitive id="db" class="ocf" provider="x" type="S"/></clone>"#

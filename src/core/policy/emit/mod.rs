@@ -1,7 +1,7 @@
-//! Emission turns the settled plan into the graph and the summary that a human reads.
-//! Enters: `Facts`, `Placement`, the settled `Plan`.
-//! Leaves: `Graph` and `Vec<SummaryLine>`.
-//! May touch: nothing; it is pure.
+//! Emission: turns the final plan into the transition graph and the human-readable summary.
+//! Inputs: `Facts`, `Placement`, and the `Plan` after propagation.
+//! Outputs: `Graph` and `Vec<SummaryLine>`.
+//! Side effects: none (pure).
 
 mod build;
 mod circle;

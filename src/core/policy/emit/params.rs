@@ -1,4 +1,5 @@
-//! What agents are told: parameters, and everything about the action as `CRM_meta_*`. rules/actions §18.5
+//! The attributes passed to agents: resource parameters, and action metadata as `CRM_meta_*`.
+//! rules/actions §18.5
 
 use super::super::actions::plan::{ActIdx, Plan, Task};
 use super::super::actions::reconfigure;
@@ -11,18 +12,18 @@ use crate::terms::{FEATURE_SET, Str};
 
 type Pairs = Vec<(Str, Str)>;
 
-/// Names of attributes, made once: all actions share them.
+/// Interned attribute names, shared by all actions.
 #[derive(Default)]
 pub(super) struct Names {
-    /// `CRM_meta_NAME` by the name.
+    /// Maps `NAME` to `CRM_meta_NAME`.
     meta: ByName<Str, Str>,
     feature_set: Option<(Str, Str)>,
-    /// Where the attributes of one action are put together.
+    /// Scratch buffer for the attributes of one action.
     room: Pairs,
 }
 
 impl Names {
-    /// What a meta-attribute is called for agents.
+    /// Returns the name under which agents receive a meta attribute.
     fn meta(&mut self, name: &str) -> Str {
         if let Some(known) = self.meta.get(name) {
             return Str::clone(known);
@@ -38,8 +39,9 @@ impl Names {
     }
 }
 
-/// The attributes of an action that happens at a place, sorted by name, and apart from them parameters whose names
-/// can't be XML attributes. A name that is set is not overwritten but by the resource itself.
+/// Returns the attributes of an action on node `at`, sorted by name, and separately the parameters
+/// whose names are not valid XML attribute names. Only the resource itself overrides a name that is
+/// already set.
 pub(super) fn attributes(
     facts: &Facts,
     plan: &Plan,
@@ -52,7 +54,7 @@ pub(super) fn attributes(
     let mut apart = Pairs::new();
     if let Some(rsc) = it.rsc {
         of_resource(facts, rsc, names, &mut all);
-        // What is around it has the last word.
+        // Enclosing resources take precedence.
         all.reverse();
     }
     all.push(names.feature_set());
@@ -96,13 +98,13 @@ pub(super) fn attributes(
     (exact, apart)
 }
 
-/// Sorted by name; of several with one name the first stays.
+/// Sorts by name and keeps the first pair for each name.
 fn first_of_each(pairs: &mut Pairs) {
     pairs.sort_by(|(a, _), (b, _)| a.cmp(b));
     pairs.dedup_by(|(later, _), (first, _)| later == first);
 }
 
-/// What an action does, for a notification what it tells of.
+/// Returns the action's task or, for a notification, the task it reports.
 pub(super) fn told(plan: &Plan, idx: ActIdx) -> Task {
     let it = plan.get(idx);
     let operation = if it.task == Task::NOTIFY {
@@ -115,7 +117,7 @@ pub(super) fn told(plan: &Plan, idx: ActIdx) -> Task {
         .unwrap_or(it.task)
 }
 
-/// The resource and what it is in. rules/actions §18.5 step 5
+/// Adds the attributes of the resource and its ancestors. rules/actions §18.5 step 5
 fn of_resource(facts: &Facts, rsc: RscIdx, names: &mut Names, all: &mut Pairs) {
     let mut at = Some(rsc);
     while let Some(here) = at {
@@ -158,7 +160,7 @@ fn of_resource(facts: &Facts, rsc: RscIdx, names: &mut Names, all: &mut Pairs) {
     }
 }
 
-/// Where the machine of a guest is. rules/actions §11.4
+/// Adds the attributes that identify a guest node's physical host. rules/actions §11.4
 fn of_guest(
     facts: &Facts,
     plan: &Plan,

@@ -1,10 +1,10 @@
-//! What of the plan gets into the graph: actions that have to and can be done, and the relations between them that
-//! still mean something. rules/actions §17.2
+//! Selects what goes into the graph: required, runnable actions and the relations between them that
+//! still apply. rules/actions §17.2
 
 use super::super::actions::plan::{ActIdx, Flags, Kinds, Plan, Task};
 use super::super::facts::{Facts, Kind};
 
-/// Does the action belong into the graph?
+/// Whether the action belongs in the graph.
 #[must_use]
 pub(in super::super) fn in_graph(plan: &Plan, facts: &Facts, idx: ActIdx) -> bool {
     let it = plan.get(idx);
@@ -28,7 +28,7 @@ pub(in super::super) fn in_graph(plan: &Plan, facts: &Facts, idx: ActIdx) -> boo
     there.online && !there.unclean
 }
 
-/// Is it about a resource that is not managed, and does it do more than watch?
+/// Whether the action is for an unmanaged resource and is neither a monitor nor recurring.
 fn left_alone(plan: &Plan, idx: ActIdx) -> bool {
     let it = plan.get(idx);
     it.rsc.is_some_and(|rsc| !plan.now.rscs[rsc].managed)
@@ -36,9 +36,9 @@ fn left_alone(plan: &Plan, idx: ActIdx) -> bool {
         && it.meta.get("interval").is_none_or(|text| text == "0")
 }
 
-/// Nobody does it, and what comes after it waits for what it would have waited for. What runs without being managed may have
-/// to be started by the plan, for the sake of something else. Were such inputs named in the graph, what
-/// names them would never be done.
+/// Whether the action is skipped and its dependents inherit its inputs. The plan may require the
+/// start of a running unmanaged resource on behalf of another resource. If the graph listed that
+/// start as an input, its dependents would never run.
 #[must_use]
 pub(in super::super) fn passes_on(plan: &Plan, idx: ActIdx) -> bool {
     let it = plan.get(idx);
@@ -53,7 +53,7 @@ const ONLY_ORDER: Kinds = Kinds::ORD
     .with(Kinds::THEN_SHOWS_FIRST)
     .with(Kinds::FIRST_SHOWS_THEN);
 
-/// Is input `at` of `then` something to wait for? May disable it for good.
+/// Whether `then` must wait for its input `at`. May disable the input permanently.
 pub(in super::super) fn triggers(plan: &mut Plan, facts: &Facts, then: ActIdx, at: usize) -> bool {
     let input = plan.get(then).ins[at];
     let kinds = input.kinds;
@@ -68,7 +68,7 @@ pub(in super::super) fn triggers(plan: &mut Plan, facts: &Facts, then: ActIdx, a
     {
         return false;
     }
-    // What a lost node remembers goes with its fencing: nobody tells it to forget that.
+    // Fencing clears a lost node's history, so no delete or clear action is sent to that node.
     let forgets = matches!(first.task, Task::DELETE | Task::CLEAR);
     if first.runnable() && forgets && !in_graph(plan, facts, input.first) {
         return false;

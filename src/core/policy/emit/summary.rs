@@ -1,4 +1,5 @@
-//! The human list: Start, Stop, Move, Recover, Promote, Fence. rules/simulation §8, rules/actions §19.3
+//! The human-readable transition summary: Start, Stop, Move, Recover, Promote, Fence.
+//! rules/simulation §8, rules/actions §19.3
 
 use super::super::actions::plan::{ActIdx, Key, Plan, Task};
 use super::super::assign::Placement;
@@ -12,42 +13,42 @@ use crate::terms::Role;
 pub enum SummaryLine {
     /// A node is fenced, unfenced or shut down.
     Node {
-        /// `Fence (reboot)`, `Shutdown`.
+        /// The action label: `Fence (reboot)`, `Shutdown`.
         word: String,
         /// The node.
         node: NodeIdx,
-        /// Its name, for guests with the container.
+        /// The node name, with the container for a guest node.
         text: String,
-        /// Why.
+        /// The reason for the action.
         reason: Str,
     },
     /// A primitive is started, stopped, moved, ...
     Rsc {
-        /// `Start`, `Stop`, `Move`, ...
+        /// The action label: `Start`, `Stop`, `Move`, ...
         word: &'static str,
         /// The resource.
         rsc: RscIdx,
-        /// Its id.
+        /// The resource id.
         id: String,
-        /// From where and which role to where and which role.
+        /// The source and target nodes and roles, formatted.
         details: String,
-        /// `due to ...`, `blocked`.
+        /// The formatted reason: `due to ...`, `blocked`.
         reason: Option<String>,
-        /// From where.
+        /// The source node.
         from: Option<NodeIdx>,
-        /// To where.
+        /// The target node.
         to: Option<NodeIdx>,
-        /// Role now, and then.
+        /// The current and the next role.
         roles: (Role, Role),
-        /// Why, without more words.
+        /// The bare reason, without formatting.
         why: Option<Str>,
-        /// Can't be done.
+        /// Whether the action is unrunnable.
         blocked: bool,
     },
 }
 
 impl SummaryLine {
-    /// The line as printed.
+    /// Formats the line for output.
     #[must_use]
     pub fn text(&self) -> String {
         match self {
@@ -71,8 +72,8 @@ impl SummaryLine {
     }
 }
 
-/// The summary of a settled plan. Looking has lasting effects, as in the original: actions without node get one.
-/// rules/actions §19.4
+/// Builds the summary of a plan after propagation. As in Pacemaker, the lookups modify the plan:
+/// actions without a node are assigned one. rules/actions §19.4
 #[must_use]
 pub fn summary(facts: &Facts, place: &Placement, plan: &mut Plan) -> Vec<SummaryLine> {
     let mut lines = Vec::new();
@@ -134,7 +135,7 @@ fn resource(facts: &Facts, plan: &mut Plan, rsc: RscIdx, lines: &mut Vec<Summary
     }
 }
 
-/// A line before it is worded.
+/// A summary line before formatting.
 struct Draft {
     word: &'static str,
     from: Option<NodeIdx>,
@@ -143,7 +144,7 @@ struct Draft {
     source: Option<ActIdx>,
 }
 
-/// Where a primitive is and will be, and its actions that count.
+/// A primitive's current and next node, and its relevant actions.
 struct Found {
     current: Option<NodeIdx>,
     next: Option<NodeIdx>,
@@ -195,7 +196,7 @@ fn has_reason(plan: &Plan, idx: Option<ActIdx>) -> bool {
     idx.is_some_and(|idx| plan.get(idx).reason.is_some())
 }
 
-/// rules/simulation §8.3 A
+/// Drafts the line for a resource whose role does not change. rules/simulation §8.3 A
 fn same_role(plan: &mut Plan, rsc: RscIdx, found: &Found) -> Option<Draft> {
     let next = found.next?;
     let (current, start, stop) = (found.current, found.start, found.stop);
@@ -241,7 +242,7 @@ fn same_role(plan: &mut Plan, rsc: RscIdx, found: &Found) -> Option<Draft> {
     draft("Restart", Some(next), start, None)
 }
 
-/// rules/simulation §8.3 B
+/// Drafts the lines for a resource whose role changes. rules/simulation §8.3 B
 fn other_role(facts: &Facts, plan: &mut Plan, rsc: RscIdx, found: &Found) -> Vec<Draft> {
     let (current, next, start, stop) = (found.current, found.next, found.start, found.stop);
     let now = plan.now.rscs[rsc].clone();
@@ -300,7 +301,7 @@ fn other_role(facts: &Facts, plan: &mut Plan, rsc: RscIdx, found: &Found) -> Vec
     Vec::new()
 }
 
-/// rules/simulation §8.4
+/// Formats a draft as a summary line. rules/simulation §8.4
 fn worded(facts: &Facts, plan: &Plan, rsc: RscIdx, draft: &Draft) -> SummaryLine {
     let now = &plan.now.rscs[rsc];
     let need_role = now.orig_role > Role::Started || now.next_role > Role::Unpromoted;

@@ -1,8 +1,9 @@
-//! Actions that wait for something that is required and can't be done now, such as a stop on a node that is only joining:
-//! they are never begun, nor is what waits for them. They are left out, and a person is told of the first of them. The
-//! graph says the same without them, and a transition that has nothing left to do is not one that failed.
+//! Removes actions that depend on a required but unrunnable action, such as a stop on a node that
+//! is still joining. They would never begin, and neither would their dependents. A warning names
+//! the first of them. The graph is equivalent without them, and a transition with nothing left to
+//! do is then not reported as failed.
 //!
-//! An own rule (rules/actions §17.2); in all recorded graphs there are none.
+//! Our own rule (rules/actions §17.2); no recorded graph contains such actions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use super::super::actions::plan::{ActIdx, Flags, Plan};
 use super::super::facts::Facts;
 use crate::graph::{ActionId, Graph};
 
-/// Takes them out of the graph; what to tell about it, if there were any.
+/// Removes the unreachable actions from the graph. Returns a warning if there were any.
 pub(in super::super) fn leave_out(
     facts: &Facts,
     plan: &mut Plan,
@@ -44,7 +45,7 @@ pub(in super::super) fn leave_out(
     text
 }
 
-/// Whom it concerns first, and how many there are.
+/// Formats the warning: the first affected action and the number of others.
 fn told(facts: &Facts, plan: &Plan, graph: &Graph, all: usize) -> Option<String> {
     let waits = |first: ActionId| {
         let mut synapses = graph.synapses.iter();
@@ -78,8 +79,8 @@ mod tests {
     use crate::policy::{Input, schedule};
     use crate::xml::{Limits, read::parse};
 
-    /// One node is lost, the other one is joining. What ran on the first one is done with when what depends on it, and still
-    /// runs on the second one, has stopped.
+    /// One node is lost and the other is joining. The resource on the lost node is considered
+    /// stopped only after its dependent, still running on the joining node, has stopped.
     fn joining() -> String {
         let state = |id: &str, uname: &str, member: &str, rows: &[String]| {
             let rows = rows.concat();
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_for_a_node_that_is_joining_is_left_out_and_told() {
+    fn actions_waiting_for_a_joining_node_are_omitted_with_a_warning() {
         let cib = parse(joining(), &Limits::default()).expect("well-formed");
         let outcome = schedule(&cib, &Input::at(1_700_000_000));
         let keys: Vec<&str> = outcome

@@ -1,4 +1,4 @@
-//! Becoming active: where a resource runs, and what follows when that is in too many places (rules/input §26).
+//! Tracks where resources are active and handles multiply active resources (rules/input §26).
 
 use super::Facts;
 use super::resource::{Kind, MultipleActive};
@@ -7,7 +7,7 @@ use crate::policy::report::Cause;
 use crate::terms::{Role, Score};
 
 impl Facts {
-    /// The resource is active on the node. // rules/input §26
+    /// Marks the resource as active on the node. // rules/input §26
     pub(super) fn becomes_active(&mut self, rsc: RscIdx, node: NodeIdx, failed: bool) {
         if self.rscs[rsc].active.contains(&node) {
             return;

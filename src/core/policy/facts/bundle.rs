@@ -1,5 +1,5 @@
-//! Bundles: a container per replica, with an address, a connection and an instance of the bundled primitive, all
-//! implied by one element (rules/input §15).
+//! Bundles: one element implies, for each replica, a container, an IP address, a connection and an
+//! instance of the bundled primitive (rules/input §15).
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -14,14 +14,16 @@ use crate::policy::nvtable::Str;
 use crate::terms::{NodeName, Score, text};
 use crate::xml::Element;
 
-// Recorded digests of running containers contain these paths, so they can't be others. // rules/input §15.2
+// These paths are part of the recorded digests of running containers and must not change.
+// // rules/input §15.2
 const REMOTED: &str = "/usr/sbin/pacemaker-remoted";
-/// The file by which a container and the cluster know each other, on the host and in the container.
+/// Path of the key with which a container and the cluster authenticate each other, on the host and
+/// in the container.
 pub const AUTHKEY: &str = "/etc/pacemaker/authkey";
 const BUNDLE_LOGS: &str = "/var/log/pacemaker/bundles";
 const REMOTE_PORT: &str = "3121";
 
-/// What the element says, read. // rules/input §15.1
+/// The parsed `bundle` element. // rules/input §15.1
 struct Wanted {
     id: Str,
     kind: &'static str,
@@ -49,7 +51,7 @@ struct Mount {
     per_replica: bool,
 }
 
-/// Makes everything a bundle implies. // rules/input §15.2 - §15.7
+/// Creates all resources and nodes that a bundle implies. // rules/input §15.2 - §15.7
 pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), Invalid> {
     let element = facts.rscs[at].element.clone();
     let mut wanted = read(&element)?;
@@ -196,7 +198,7 @@ fn read(element: &Element) -> Result<Wanted, Invalid> {
     })
 }
 
-// What the executor inside the container needs. // rules/input §15.2
+// Adds the mounts and the port that the executor in the container needs. // rules/input §15.2
 fn imply_plumbing(wanted: &mut Wanted) {
     let logs_configured = wanted.mounts.iter().any(|mount| mount.target == "/var/log");
     wanted.mounts.push(Mount {
@@ -256,7 +258,7 @@ fn imply_clone(
     unpack::resource(facts, &spec, Some(bundle), None)
 }
 
-/// A block of nvpairs.
+/// Builds a block of nvpairs.
 pub(super) fn set(tag: &str, id: &str, pairs: &[(&str, &str)]) -> Element {
     let pairs = pairs.iter().map(|(name, value)| {
         Element::new("nvpair")
@@ -267,7 +269,7 @@ pub(super) fn set(tag: &str, id: &str, pairs: &[(&str, &str)]) -> Element {
     Element::new(tag).with("id", id).with_children(pairs)
 }
 
-/// The first replica gets the address as written, each next one the following. // rules/input §15.3
+/// Allocates consecutive replica addresses, starting at the configured one. // rules/input §15.3
 fn allocate(wanted: &Wanted, count: usize) -> Vec<Option<String>> {
     let mut next = wanted.ip_start.clone();
     let mut out = Vec::with_capacity(count);
@@ -335,7 +337,7 @@ fn make_replica(
         )?;
         replica.connection = Some(connection);
         replica.node = Some(node);
-        // The container carries what was configured for the primitive.
+        // The container takes over the utilization configured for the primitive.
         let child_uses = std::mem::take(&mut facts.rscs[child].utilization);
         let container_uses = std::mem::replace(&mut facts.rscs[container].utilization, child_uses);
         facts.rscs[child].utilization = container_uses;
@@ -350,7 +352,8 @@ fn add(facts: &mut Facts, bundle: RscIdx, element: &Element) -> Result<RscIdx, I
     Ok(made)
 }
 
-/// The container of one replica; every blank counts, as it enters the digest. // rules/input §15.4
+/// Builds the container resource of one replica. Whitespace is significant, since it enters the
+/// digest. // rules/input §15.4
 fn container(
     wanted: &Wanted,
     offset: u32,
@@ -468,7 +471,7 @@ fn primitive(
     .with_child(Element::new("operations").with_child(monitor_op))
 }
 
-/// The connection of one replica, and its node. // rules/input §15.5
+/// Creates the connection resource and the node of one replica. // rules/input §15.5
 #[expect(
     clippy::too_many_arguments,
     reason = "one call; a struct would only repeat the names"

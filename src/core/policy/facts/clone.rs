@@ -1,4 +1,4 @@
-//! Clones: how many instances, and their making (rules/input §13).
+//! Clones: instance counts and instance creation (rules/input §13).
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use super::{Facts, unpack};
 use crate::policy::index::RscIdx;
 use crate::terms::{RscId, text};
 
-/// So many instances are made at most, unless more of them can run.
+/// Maximum number of instances to create, unless the nodes can run more.
 const MANY: u32 = 1_000;
-/// So many are made at most, whatever can run.
+/// Absolute maximum number of instances to create.
 const MOST: u32 = 10_000;
 
-/// How many instances are made of so many: one mistyped number must not take all memory of the coordinator, and of the next
-/// one after it. (own rule, rules/input §13.1)
+/// Caps the number of instances, so that one mistyped number cannot exhaust the memory of the
+/// coordinator and then of its successor. (own rule, rules/input §13.1)
 pub(super) fn bounded(
     facts: &mut Facts,
     id: &str,
@@ -32,7 +32,7 @@ pub(super) fn bounded(
     wanted.min(most)
 }
 
-/// Reads the clone's own options and makes its instances. // rules/input §13.1
+/// Reads the clone's options and creates its instances. // rules/input §13.1
 pub(super) fn unpack(facts: &mut Facts, at: RscIdx, spec: &Arc<Spec>) -> Result<(), Invalid> {
     let nodes = u32::try_from(facts.nodes.len()).unwrap_or(u32::MAX);
     let rsc = &facts.rscs[at];
@@ -73,14 +73,15 @@ pub(super) fn unpack(facts: &mut Facts, at: RscIdx, spec: &Arc<Spec>) -> Result<
         instance(facts, at, spec)?;
         return Ok(());
     }
-    // Making the first one may lower the maximum.
+    // Creating the first instance may lower the maximum.
     while facts.rscs[at].children.len() < facts.clone_max(at) as usize {
         instance(facts, at, spec)?;
     }
     Ok(())
 }
 
-/// Makes the next instance; beyond clone-max it is removed from the start. // rules/input §13.3
+/// Creates the next instance. One beyond `clone-max` is marked as removed immediately.
+/// // rules/input §13.3
 pub(super) fn instance(
     facts: &mut Facts,
     clone: RscIdx,
@@ -101,7 +102,8 @@ pub(super) fn instance(
     Ok(child)
 }
 
-/// An instance beyond what is configured, for history that has more. // rules/input §20.2
+/// Creates a removed instance, for history that has more instances than are configured.
+/// // rules/input §20.2
 pub(super) fn removed_instance(facts: &mut Facts, clone: RscIdx) -> Result<RscIdx, Invalid> {
     let spec = Arc::clone(&facts.rscs[clone].spec);
     let made = instance(facts, clone, &spec)?;
@@ -112,7 +114,7 @@ pub(super) fn removed_instance(facts: &mut Facts, clone: RscIdx) -> Result<RscId
     Ok(made)
 }
 
-/// The agent can't tell instances apart, so they are anonymous after all. // rules/input §13.2
+/// Makes the clone anonymous because its agent cannot distinguish instances. // rules/input §13.2
 pub(super) fn force_anonymous(facts: &mut Facts, clone: RscIdx, member: RscIdx) {
     let nodes = u32::try_from(facts.nodes.len()).unwrap_or(u32::MAX);
     let mut changed = facts.descend(clone);
@@ -137,13 +139,13 @@ impl Facts {
         self.rscs[clone].clone_facts().map_or(0, |clone| clone.max)
     }
 
-    /// An anonymous clone. // rules/input §20
+    /// Whether the resource is an anonymous clone. // rules/input §20
     pub(super) fn is_anonymous_clone(&self, rsc: RscIdx) -> bool {
         let rsc = &self.rscs[rsc];
         matches!(rsc.kind, Kind::Clone(_)) && !rsc.flags.unique
     }
 
-    /// The primitive with this base name at or below a resource. // rules/input §20.2
+    /// Finds the primitive with this base name in the resource's subtree. // rules/input §20.2
     pub(super) fn primitive_with_base(&self, rsc: RscIdx, base: &str) -> Option<RscIdx> {
         self.find_leaf(rsc, &mut |leaf| {
             (self.rscs[leaf].xml_id == *base).then_some(leaf)
@@ -151,7 +153,7 @@ impl Facts {
     }
 }
 
-/// An id without its instance number. // rules/input §1.8
+/// Returns the id without its instance number. // rules/input §1.8
 pub(super) fn strip(id: &str) -> &str {
     match id.rsplit_once(':') {
         Some((base, number))
@@ -163,7 +165,7 @@ pub(super) fn strip(id: &str) -> &str {
     }
 }
 
-/// Whether an id carries an instance number, and the base of it.
+/// Returns the id with its instance number set to 0.
 pub(super) fn zero(id: &str) -> RscId {
     RscId::from(format!("{}:0", strip(id)))
 }

@@ -1,4 +1,5 @@
-//! What is left when history has been read: health, and counts for display (rules/input §30, §32).
+//! Final steps after reading the history: node health, and instance counts for display
+//! (rules/input §30, §32).
 
 use super::options::HealthStrategy;
 use super::{Counts, Facts};

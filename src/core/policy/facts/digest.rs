@@ -1,5 +1,5 @@
-//! Were the parameters others when the resource was started? Digests of what would be used now, compared with those
-//! recorded (rules/input §28).
+//! Detects parameter changes by comparing digests of the current definition with those recorded in
+//! the history (rules/input §28).
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -12,34 +12,34 @@ use crate::policy::nvtable::NvTable;
 use crate::terms::{Verb, text};
 use crate::xml::{Element, digest};
 
-/// How recorded digests compare with those of the present definition. // rules/input §28.3
+/// Result of comparing recorded digests with those of the current definition. // rules/input §28.3
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     /// Nothing changed.
     Match,
-    /// Nothing is recorded to compare with.
+    /// No digest is recorded.
     Unknown,
-    /// Something changed.
+    /// A parameter changed.
     Mismatch,
-    /// Something changed that needs a restart.
+    /// A parameter changed that requires a restart.
     Restart,
 }
 
-/// Digests of an operation as it is defined now. // rules/input §28.2
+/// Digests of an operation as currently defined. // rules/input §28.2
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Digests {
-    /// Of all parameters.
+    /// Digest of all parameters.
     pub main: String,
-    /// Of those whose change needs a restart, if the recorded entry knows of such.
+    /// Digest of the parameters whose change requires a restart, if the history entry has one.
     pub restart: Option<String>,
-    /// Of those that are not private; only in saved input and for unfencing.
+    /// Digest of the non-private parameters; only for sanitized input and for unfencing.
     pub secure: Option<String>,
-    /// A mismatch means restart, as the operation has parameters of its own.
+    /// Whether a mismatch requires a restart because the operation has its own parameters.
     pub preset_restart: bool,
 }
 
 impl Digests {
-    /// How those recorded for an operation compare with these.
+    /// Compares an operation's recorded digests with these.
     fn compared_with(&self, op: &HistoryOp) -> Verdict {
         if let (Some(now), Some(then)) = (&self.restart, op.element.get("op-restart-digest"))
             && now != then
@@ -55,7 +55,7 @@ impl Digests {
     }
 }
 
-/// Digests that were made in this run: what they were made for, and they.
+/// Digests computed in this run, with their cache key.
 #[derive(Debug)]
 pub(super) struct Made {
     node: NodeIdx,
@@ -64,18 +64,18 @@ pub(super) struct Made {
     digests: Arc<Digests>,
 }
 
-/// Names that are private where no entry says which are.
+/// Parameter names treated as private when no history entry lists them.
 pub const PRIVATE: [&str; 3] = ["passwd", "password", "user"];
 
 impl Facts {
-    /// Whether the address of this connection is known only after the assignment. // rules/input §15.8
+    /// Whether this connection's address is known only after assignment. // rules/input §15.8
     #[must_use]
     pub fn address_is_deferred(&self, rsc: RscIdx) -> bool {
         self.rscs[rsc].flags.connection && self.params(rsc, None).get("addr") == Some("#uname")
     }
 
-    /// Compares one recorded operation with the present definition; `address` is that of a deferred connection.
-    /// // rules/input §28.3
+    /// Compares a recorded operation with the current definition. `address` is the address of a
+    /// deferred connection. // rules/input §28.3
     #[must_use]
     pub fn compare_digest(
         &self,
@@ -92,8 +92,8 @@ impl Facts {
         }
     }
 
-    /// Whether an operation of an entry that is the only one about its resource there was found to be as defined, and the
-    /// definition is still the same: nothing would come of comparing it again.
+    /// Whether comparing the operation again can be skipped: it belongs to the resource's only
+    /// entry on that node, it matched the definition before, and the definition is unchanged.
     #[must_use]
     pub fn is_settled(&self, rsc: RscIdx, op: &HistoryOp) -> bool {
         let same = |it: &&Compared| Arc::ptr_eq(&it.spec, &self.rscs[rsc].spec);
@@ -101,7 +101,8 @@ impl Facts {
         op.marks.sole && compared.is_some_and(|it| it.configured && it.verdict == Verdict::Match)
     }
 
-    /// Whether only private parameters changed: the recorded secure digest is the one of now. // rules/actions §6.2
+    /// Whether only private parameters changed, that is, the recorded secure digest matches the
+    /// current one. // rules/actions §6.2
     #[must_use]
     pub fn only_private_changed(
         &self,
@@ -121,8 +122,8 @@ impl Facts {
         now.secure.as_deref() == Some(then)
     }
 
-    /// Digests of a resource's operation on a node; made once, also when entries with the same key differ.
-    /// // rules/input §28.2
+    /// Returns the digests of a resource's operation on a node. They are computed once, even if
+    /// entries with the same key differ. // rules/input §28.2
     #[must_use]
     pub fn digests(
         &self,
@@ -160,8 +161,9 @@ impl Facts {
         digests
     }
 
-    /// Those that the entry was compared with before, if they were made of this definition, which has nothing else to say
-    /// then: it is read anew when what it stands in or the defaults change.
+    /// Returns the digests cached in the entry if they were computed from the same definition. They
+    /// are then still valid, because a definition is re-read whenever its enclosing element or the
+    /// defaults change.
     fn kept_digests(
         &self,
         rsc: RscIdx,
@@ -175,7 +177,8 @@ impl Facts {
         }
         let digests = make();
         if self.parameters_last(rsc) {
-            // An entry that was compared with an earlier definition is computed anew each time until it changes.
+            // For an entry cached against an earlier definition, the digests are recomputed each
+            // time until the entry changes.
             let _ = entry.compared.set(Compared {
                 spec: Arc::clone(spec),
                 digests: Arc::clone(&digests),
@@ -189,7 +192,7 @@ impl Facts {
         digests
     }
 
-    /// Whether nothing but the definition says what the parameters of a resource and its operations are.
+    /// Whether the parameters of a resource and its operations depend only on its definition.
     fn parameters_last(&self, rsc: RscIdx) -> bool {
         let ruled = |blocks: &[nvset::Block]| nvset::have_rules(blocks);
         let ops = &self.rscs[rsc].ops;
@@ -267,7 +270,8 @@ impl Facts {
 }
 
 impl Facts {
-    /// Whether what an entry hashes was chosen as before feature set 3.16.0. // rules/input §28.2
+    /// Whether an entry's digests use the parameter selection from before feature set 3.16.0.
+    /// // rules/input §28.2
     pub fn hashed_as_of_old(&self, entry: Option<&Element>) -> bool {
         let feature_set = entry.and_then(|entry| entry.get("crm_feature_set"));
         let feature_set = feature_set.unwrap_or(&self.feature_set);
@@ -279,7 +283,7 @@ fn operation(table: &NvTable) -> String {
     digest::operation(table.iter())
 }
 
-/// Whether a parameter counts in a digest.
+/// Whether a parameter is included in digests.
 pub fn counts(name: &str, _value: &str) -> bool {
     !name.starts_with("CRM_meta_")
         && !matches!(
@@ -292,7 +296,7 @@ pub fn counts(name: &str, _value: &str) -> bool {
         )
 }
 
-/// What the fencer reads itself, of a fence device's parameters. // rules/input §28.2
+/// Whether a fence device parameter is read by the fencer itself. // rules/input §28.2
 pub fn is_fencer_parameter(name: &str) -> bool {
     const KNOWN: [&str; 9] = [
         "provides",

@@ -1,4 +1,4 @@
-//! Look-ups in the configuration as a whole: references by id, and the earliest time worth a new look.
+//! Configuration-wide lookups: `id-ref` resolution and the earliest recheck time.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use crate::xml::Element;
 
-/// The configuration, with an index that is only built when something refers by id.
+/// The configuration, with an id index that is built lazily on the first reference.
 #[derive(Debug, Default)]
 pub(crate) struct Document {
     configuration: Option<Element>,
@@ -21,7 +21,8 @@ impl Document {
         }
     }
 
-    /// The element itself, or the unique element of the same tag that its `id-ref` names (rules/input §1.10).
+    /// Returns the element itself, or the unique element with the same tag that its `id-ref` names
+    /// (rules/input §1.10).
     pub(crate) fn resolve<'a>(&'a self, element: &'a Element) -> Option<&'a Element> {
         let Some(id) = element.get("id-ref") else {
             return Some(element);
@@ -53,8 +54,9 @@ impl Document {
     }
 }
 
-/// The earliest time after now at which something would be decided otherwise (rules/input §2). Every step may propose
-/// one while it only reads the facts, so this is the one cell in them that still changes; it only ever shrinks.
+/// The earliest future time at which a decision could change (rules/input §2). Any step may propose
+/// one through a shared reference, so this is the only mutable cell in the facts. It only
+/// decreases.
 #[derive(Debug)]
 pub(crate) struct Recheck(AtomicI64);
 

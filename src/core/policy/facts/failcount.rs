@@ -1,4 +1,4 @@
-//! Fail counts, when failures expire, and when their counts are cleared (rules/input §25).
+//! Fail counts, failure expiry, and clearing of fail counts (rules/input §25).
 
 use std::collections::BTreeSet;
 
@@ -13,24 +13,24 @@ use crate::terms::{Score, Verb, text};
 /// Failures of a resource on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct FailCount {
-    /// How many.
+    /// The number of failures.
     pub count: Score,
-    /// When the last one was, in seconds since the epoch; 0 if there is none.
+    /// Time of the last failure, in seconds since the epoch; 0 if there is none.
     pub last_failure_s: i64,
 }
 
-/// How to count.
+/// Options for counting failures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct FailQuery {
-    /// Failures that have expired count as 0.
+    /// Count expired failures as 0.
     pub effective: bool,
-    /// Failures of launched resources count, too.
+    /// Include the failures of launched resources.
     pub launched: bool,
 }
 
-/// Resources whose `failure-timeout` is off for good, because an operation with on-fail=block failed
-/// (rules/input §25.2). Which they are depends on the order of queries, so who asks on must carry it on from
-/// [`Facts::timeouts_off`].
+/// Resources whose `failure-timeout` is permanently disabled because an operation with
+/// on-fail=block failed (rules/input §25.2). The set depends on the order of queries, so later
+/// callers must continue from [`Facts::timeouts_off`].
 pub type TimeoutsOff = BTreeSet<RscIdx>;
 
 impl Facts {
@@ -142,7 +142,7 @@ impl Facts {
         }
     }
 
-    /// Whether clearing of this fail count is wished for already. // rules/input §31 point 4a
+    /// Whether clearing this fail count has already been requested. // rules/input §31 point 4a
     #[must_use]
     pub fn clears_failcount(&self, rsc: RscIdx, node: NodeIdx) -> bool {
         self.wishes.iter().any(|wish| {
@@ -150,7 +150,7 @@ impl Facts {
         })
     }
 
-    /// Whether a recorded result is too old to count. // rules/input §25.4
+    /// Whether a recorded result has expired. // rules/input §25.4
     pub(super) fn check_expired(
         &mut self,
         rsc: RscIdx,
@@ -176,7 +176,7 @@ impl Facts {
             left = self.count_failures(&mut off, rsc, node, effective, Some(op));
             let expires_s = changed_s.saturating_add(timeout_s);
             expired = self.now_s >= expires_s && !self.holds_failure(rsc, op);
-            // What is counted may be older than this, and is cleared with it.
+            // The counted failures may be older than this result, and are cleared together with it.
             if left.count == Score::ZERO
                 && self.now_s < expires_s
                 && self
@@ -250,8 +250,9 @@ impl Facts {
     }
 }
 
-/// Whether what follows `fail-count-` or `last-failure-` is about this resource: `NAME#TASK_INTERVAL`, for anonymous
-/// instances also `NAME:N#...`. The name stands in a regular expression, so its dots match anything. // rules/input §25.1
+/// Whether the attribute name after `fail-count-` or `last-failure-` refers to this resource:
+/// `NAME#TASK_INTERVAL`, or also `NAME:N#...` for anonymous instances. The name is matched as in a
+/// regular expression, so its dots match any character. // rules/input §25.1
 fn counts_for(rest: &str, name: &str, anonymous: bool) -> bool {
     let (rest, name) = (rest.as_bytes(), name.as_bytes());
     let same = |(a, b): (&u8, &u8)| a == b || *b == b'.';
@@ -283,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attributes_name_the_resource_and_the_operation() {
+    fn fail_count_attributes_match_resource_and_operation() {
         assert!(counts_for("db#monitor_10000", "db", false));
         assert!(!counts_for("db", "db", false));
         assert!(!counts_for("db2#monitor_10000", "db", false));

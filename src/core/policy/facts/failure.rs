@@ -1,4 +1,5 @@
-//! What a failure means: for the role, for where the resource may run, for its node (rules/input §22.7, §23.2).
+//! The effects of a failure on the resource's role, its allowed nodes and its node
+//! (rules/input §22.7, §23.2).
 
 use super::operation::{OnFail, OpMeta};
 use super::outcome::{Run, Seen, cause_of, record_failed, set_active_role};
@@ -7,7 +8,7 @@ use crate::policy::index::{NodeIdx, RscIdx};
 use crate::policy::report::Cause;
 use crate::terms::{Role, Score, Verb};
 
-/// A result that counts as a failure. // rules/input §22.7
+/// Processes a result that is treated as a failure. // rules/input §22.7
 pub(super) fn record(facts: &mut Facts, run: &mut Run, seen: &Seen, meta: &OpMeta) {
     let (rsc, node) = (run.rsc, run.node);
     let cause = cause_of(run, seen, meta.on_fail.name());
@@ -59,7 +60,7 @@ pub(super) fn record(facts: &mut Facts, run: &mut Run, seen: &Seen, meta: &OpMet
     }
 }
 
-/// What the whole history of the resource on the node comes to. // rules/input §23.2
+/// Applies the combined result of a resource's history on a node. // rules/input §23.2
 pub(super) fn settle(facts: &mut Facts, run: &Run) {
     let (rsc, node) = (run.rsc, run.node);
     let cause = run.cause.clone().unwrap_or(Cause::NodeState("history"));
@@ -105,7 +106,8 @@ pub(super) fn settle(facts: &mut Facts, run: &Run) {
     }
 }
 
-/// Its state there is known, also for its ancestors up to the first unique one.
+/// Marks the resource's state on the node as known, also for its ancestors up to the first unique
+/// one.
 fn know(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
     let mut at = Some(rsc);
     while let Some(here) = at {
@@ -115,7 +117,7 @@ fn know(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
     }
 }
 
-/// Active where nobody can be asked. // rules/input §23.2 step 2
+/// Handles a resource that is active on an offline node. // rules/input §23.2 step 2
 fn check_lost(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
     let it = &facts.nodes[node];
     if it.online || it.maintenance || !facts.rscs[rsc].flags.managed {

@@ -1,5 +1,5 @@
-//! Fencing marks: a node found to be lost is marked at once, as later history is read in its light; the action
-//! itself is only wished for (rules/input §27).
+//! Marking nodes for fencing. A lost node is marked immediately, because that affects how later
+//! history is read; the fencing action is only requested here (rules/input §27).
 
 use super::options::QuorumPolicy;
 use super::{Facts, Wish};
@@ -7,7 +7,7 @@ use crate::policy::index::{NodeIdx, RscIdx};
 use crate::policy::report::Cause;
 
 impl Facts {
-    /// Whether a node can be fenced, as things are known now. // rules/input §27.1
+    /// Whether a node can be fenced, based on what is known so far. // rules/input §27.1
     #[must_use]
     pub fn can_fence(&self, node: Option<NodeIdx>) -> bool {
         if let Some(guest) = node.filter(|&node| self.is_guest(node)) {
@@ -41,7 +41,7 @@ impl Facts {
         })
     }
 
-    /// Marks a node for fencing; the first reason stays. // rules/input §27.2
+    /// Marks a node for fencing; the first reason is kept. // rules/input §27.2
     pub(super) fn fencing_mark(
         &mut self,
         node: NodeIdx,
@@ -81,19 +81,21 @@ impl Facts {
         });
     }
 
-    /// A connection known only from history whose launcher is gone. // rules/input §27.2
+    /// Whether the connection is known only from history and its launcher no longer exists.
+    /// // rules/input §27.2
     fn is_dangling(&self, connection: RscIdx) -> bool {
         self.rscs[connection].flags.removed_launched && self.rscs[connection].launcher.is_none()
     }
 
-    /// Failed in a way that needs a stop.
+    /// Marks the resource as failed and requiring a stop.
     pub(super) fn require_stop(&mut self, rsc: RscIdx) {
         let flags = &mut self.rscs[rsc].flags;
         flags.failed = true;
         flags.stop_required = true;
     }
 
-    /// Wishes for a stop; one that can't run may mean that the node must be fenced. // rules/input §27.5
+    /// Requests a stop. If the stop is unrunnable, the node may have to be fenced.
+    /// // rules/input §27.5
     pub(super) fn wish_stop(&mut self, rsc: RscIdx, node: NodeIdx, cause: Cause) {
         let it = &self.nodes[node];
         let reachable = it.online || (self.is_guest(node) && !it.needs_reset);

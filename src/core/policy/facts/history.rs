@@ -13,60 +13,62 @@ use crate::policy::nvtable::Str;
 use crate::terms::{TransitionKey, TransitionMagic, Verb, text};
 use crate::xml::Element;
 
-/// One `lrm_resource` of one node, and what this run made of it.
+/// One `lrm_resource` of one node, and this run's interpretation of it.
 #[derive(Debug, Clone, Copy)]
 pub struct HistoryEntry<'a> {
-    /// Where.
+    /// The node that the entry belongs to.
     pub node: NodeIdx,
-    /// The resource it was mapped to (rules/input §20); none if it was not needed for that.
+    /// The resource that the entry was mapped to (rules/input §20); `None` if no mapping was
+    /// needed.
     pub rsc: Option<RscIdx>,
-    /// What is written there.
+    /// The parsed entry.
     pub recorded: &'a Arc<Recorded>,
-    /// Positions of expired recurring results, which must be scheduled again (rules/input §22.4).
+    /// Positions of expired recurring results, which must be rescheduled (rules/input §22.4).
     pub rescheduled: &'a [usize],
-    /// Nothing but a probe that found nothing, by the agent that is configured.
+    /// Whether the entry holds only a probe, by the configured agent, that found the resource
+    /// inactive.
     pub idle: bool,
-    /// Nothing but the configuration says whom it is about.
+    /// Whether the configuration alone determines the entry's resource.
     pub(in super::super) plain: bool,
 }
 
-/// The histories of all nodes, in the order of reading. What is written there is shared with whoever keeps it for the next
-/// decision; only what this run made of it is its own.
+/// The histories of all nodes, in reading order. The parsed entries are shared with the cache for
+/// the next scheduler run; only this run's interpretation is owned.
 #[derive(Debug, Clone, Default)]
 pub struct History {
     nodes: Vec<NodeHistory>,
     rescheduled: BTreeMap<usize, Vec<usize>>,
 }
 
-/// What was taken from the history of one node.
+/// The entries used from one node's history.
 #[derive(Debug, Clone)]
 struct NodeHistory {
     node: NodeIdx,
-    /// The number of its first entry among those of all nodes.
+    /// Index of the node's first entry among the entries of all nodes.
     first: usize,
     written: Written,
-    /// Positions in what is written, and whom they are about.
+    /// Positions in `written`, and the resource of each.
     taken: Vec<(u32, RscIdx)>,
 }
 
 impl History {
-    /// How many entries there are.
+    /// Returns the number of entries.
     #[must_use]
     pub fn len(&self) -> usize {
         let last = self.nodes.last();
         last.map_or(0, |last| last.first + last.taken.len())
     }
 
-    /// Whether there is none.
+    /// Whether there are no entries.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The entry with this number.
+    /// Returns the entry with this index.
     ///
     /// # Panics
-    /// When there is none; numbers come from this history itself.
+    /// If there is no such entry. Indexes must come from this history.
     #[must_use]
     pub fn at(&self, number: usize) -> HistoryEntry<'_> {
         let after = self.nodes.partition_point(|of| of.first <= number);
@@ -74,13 +76,13 @@ impl History {
         self.entry(of, number - of.first)
     }
 
-    /// All entries.
+    /// Iterates over all entries.
     pub fn iter(&self) -> impl Iterator<Item = HistoryEntry<'_>> {
         let entries = |of| self.entries(of).map(|(_, entry)| entry);
         self.nodes.iter().flat_map(entries)
     }
 
-    /// Those of one node, with their numbers.
+    /// Iterates over the entries of one node, with their indexes.
     pub fn of(&self, node: NodeIdx) -> impl Iterator<Item = (usize, HistoryEntry<'_>)> {
         let own = self.nodes.iter().filter(move |of| of.node == node);
         own.flat_map(|of| self.entries(of))
@@ -108,7 +110,7 @@ impl History {
         }
     }
 
-    /// Entries of this node come next.
+    /// Starts adding the entries of this node.
     pub(super) fn begin(&mut self, node: NodeIdx, written: Written) {
         self.nodes.push(NodeHistory {
             node,
@@ -118,7 +120,7 @@ impl History {
         });
     }
 
-    /// The entry at this position is about that resource; its number.
+    /// Maps the entry at this position to the resource and returns its index.
     pub(super) fn take(&mut self, position: u32, rsc: RscIdx) -> usize {
         let of = self
             .nodes
@@ -128,21 +130,21 @@ impl History {
         of.first + of.taken.len() - 1
     }
 
-    /// A result of an entry must be scheduled again.
+    /// Marks an operation of an entry for rescheduling.
     pub(super) fn reschedule(&mut self, number: usize, op: usize) {
         self.rescheduled.entry(number).or_default().push(op);
     }
 
-    /// What is written of each node.
+    /// Iterates over the parsed history of each node.
     pub(super) fn written(&self) -> impl Iterator<Item = (NodeIdx, &Written)> {
         self.nodes.iter().map(|of| (of.node, &of.written))
     }
 }
 
-/// What an `lrm_resource` says, whoever reads it: it depends on the element alone.
+/// A parsed `lrm_resource`. Depends only on the element.
 #[derive(Debug)]
 pub struct Recorded {
-    /// That of the element, close by: it is asked for with each entry of a large history.
+    /// The element's id, copied here because it is read for every entry of a large history.
     id: Str,
     /// The element.
     pub element: Element,
@@ -152,9 +154,10 @@ pub struct Recorded {
     pub start_index: i32,
     /// Position of the last successful stop, or -1.
     pub stop_index: i32,
-    /// Nothing but a probe that found nothing: so most of a large history looks.
+    /// Whether the entry holds only a probe that found the resource inactive, as most entries of a
+    /// large history do.
     pub(super) absent: bool,
-    /// The definition whose agent was found to be the recorded one.
+    /// Cache: the definition whose agent matched the recorded one.
     same_agent: OnceLock<Arc<Spec>>,
 }
 
@@ -178,13 +181,13 @@ impl Recorded {
         }
     }
 
-    /// Its id; empty if it has none.
+    /// Returns the entry's id, or an empty string if it has none.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// Whether it was an agent of the same class, provider and type that did this.
+    /// Whether the recorded agent has the same class, provider and type as the resource's.
     #[must_use]
     pub fn is_of(&self, rsc: &Rsc) -> bool {
         let known = self.same_agent.get();
@@ -196,7 +199,7 @@ impl Recorded {
             && was("provider") == agent.provider.as_deref()
             && was("type") == Some(&*agent.kind);
         if same {
-            // One that is known already stays: it costs no more than looking again.
+            // An already cached definition is kept; that only costs repeating the comparison.
             let _ = self.same_agent.set(Arc::clone(&rsc.spec));
         }
         same
@@ -212,9 +215,9 @@ impl Recorded {
 /// One `lrm_rsc_op`.
 #[derive(Debug, Clone)]
 pub struct HistoryOp {
-    /// What was done.
+    /// The operation's task.
     pub task: Verb,
-    /// Interval.
+    /// The interval in milliseconds.
     pub interval_ms: u64,
     /// `call-id`, or -1.
     pub call_id: i64,
@@ -226,24 +229,24 @@ pub struct HistoryOp {
     pub target_rc: i32,
     /// `last-rc-change`.
     pub last_rc_change: Option<i64>,
-    /// What each reading asks of it.
+    /// Precomputed flags that every run reads.
     pub(super) marks: Marks,
-    /// The element, for everything else.
+    /// The element, for all other attributes.
     pub element: Element,
-    /// What comparing it with a definition came to, where that depends on the definition alone.
+    /// Cached result of the comparison with a definition, if it depends only on that definition.
     pub(super) compared: OnceLock<Compared>,
 }
 
-/// What each reading asks of an operation, so that its element can be left alone.
+/// Flags of an operation that every run reads, precomputed to avoid accessing the element.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Marks {
-    /// It has an id.
+    /// The operation has an id.
     pub(super) named: bool,
-    /// It is kept beside later results, as the last failure of its resource there.
+    /// The operation is the resource's last failure on the node, kept alongside later results.
     pub(super) last_failure: bool,
-    /// It is under way.
+    /// The operation is pending.
     pub(super) pending: bool,
-    /// No other one of its entry has its task and interval: known when all of them are read.
+    /// No other operation in the entry has the same task and interval. Set after all are read.
     pub(super) sole: bool,
 }
 
@@ -259,13 +262,13 @@ impl Marks {
     }
 }
 
-/// An operation, compared with a definition.
+/// The result of comparing an operation with a definition.
 #[derive(Debug, Clone)]
 pub(super) struct Compared {
     pub(super) spec: Arc<Spec>,
     pub(super) digests: Arc<Digests>,
     pub(super) verdict: Verdict,
-    /// The definition has such an operation; one without interval needs none.
+    /// Whether the definition has this operation; always true for a non-recurring one.
     pub(super) configured: bool,
 }
 
@@ -321,9 +324,9 @@ impl HistoryOp {
     }
 }
 
-/// Marks those whose task and interval no other one of the entry has.
+/// Marks the operations whose task and interval are unique within the entry.
 fn mark_sole(ops: &mut [HistoryOp]) {
-    // So most entries of a large history are.
+    // Fast path: most entries of a large history have a single operation.
     if let [op] = ops {
         op.marks.sole = true;
         return;
@@ -341,11 +344,11 @@ fn mark_sole(ops: &mut [HistoryOp]) {
     }
 }
 
-/// The operations of an `lrm_resource`, oldest first. // rules/input §21
+/// Returns the operations of an `lrm_resource`, oldest first. // rules/input §21
 ///
-/// What is in one entry was done on one node, whatever the results say of it. An own rule: were one that names no
-/// node, or another one, taken for one of another node, a stop or monitor recorded after a start would seem older than it, and
-/// be asked for again and again.
+/// All operations of one entry are treated as having run on the same node, whatever node their
+/// results name. Our own rule: otherwise a stop or monitor that was recorded after a start, but
+/// names no node or a different one, would appear older than the start and be rescheduled forever.
 fn sorted_ops(entry: &Element) -> Vec<HistoryOp> {
     let mut ops: Vec<HistoryOp> = entry
         .children_named("lrm_rsc_op")
@@ -355,7 +358,8 @@ fn sorted_ops(entry: &Element) -> Vec<HistoryOp> {
     merge_sort(ops)
 }
 
-// The comparison is no total order, so the way of sorting is part of the result. // rules/input §21
+// The comparison is not a total order, so the result depends on the sorting algorithm.
+// // rules/input §21
 fn merge_sort(mut ops: Vec<HistoryOp>) -> Vec<HistoryOp> {
     if ops.len() < 2 {
         return ops;
@@ -375,7 +379,7 @@ fn merge_sort(mut ops: Vec<HistoryOp>) -> Vec<HistoryOp> {
     }
 }
 
-/// Which of two results is older; "A is newer than B" is `compare(a, b).is_gt()`. // rules/input §21
+/// Compares two results by age: A is newer than B if `compare(a, b).is_gt()`. // rules/input §21
 pub(super) fn compare(a: &HistoryOp, b: &HistoryOp) -> Ordering {
     let same_node = a.element.get("on_node") == b.element.get("on_node");
     compare_by(a, b, same_node)
@@ -414,8 +418,9 @@ fn compare_by(a: &HistoryOp, b: &HistoryOp, same_node: bool) -> Ordering {
     compare_pending(a, b)
 }
 
-/// Something that has ended has a number. An own rule: were what has none taken for under way, and so for newer than all that
-/// was recorded since, a stop would seem older than the monitor before it, and be asked for again and again.
+/// Whether the operation has completed but has no call id. Our own rule: if it were treated as
+/// pending, and thus as newer than everything recorded since, a stop would appear older than the
+/// preceding monitor and be rescheduled forever.
 fn lost_its_number(op: &HistoryOp) -> bool {
     op.call_id == -1 && op.status.is_some_and(|status| status >= 0)
 }

@@ -1,10 +1,11 @@
-//! What one decision leaves for the next one. A CIB is an immutable tree in which a change copies one path, so what an
-//! element says can be kept for as long as the element is the same one: nobody has to say what changed, and nothing kept
-//! can be out of date.
+//! Cache between scheduler runs. The CIB is an immutable tree in which a change copies one path, so
+//! anything derived from an element stays valid as long as the element is the same object. No
+//! invalidation is needed, and the cache cannot be stale.
 //!
-//! Three things are worth keeping. A history entry as read depends on its element alone. A resource's definition depends on
-//! its element and on what is the same for all resources (`Basis`). And all facts as they are before the status section is
-//! read depend on the configuration, as long as no rule in it looks at the time.
+//! Three things are cached. A parsed history entry depends only on its element. A resource
+//! definition depends on its element and on settings common to all resources (`Basis`). The facts
+//! before the status section is read depend only on the configuration, provided that no rule in it
+//! uses the time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,17 +19,18 @@ use crate::policy::nvtable::Str;
 use crate::terms::{DateTime, HealthScores};
 use crate::xml::Element;
 
-/// Kept between decisions on CIBs that share most of their elements. A decision is the same with it and without.
+/// Cache for scheduler runs on CIBs that share most of their elements. Results are identical with
+/// and without it.
 #[derive(Debug, Default)]
 pub struct Kept {
-    /// History by id of the node.
+    /// History by node id.
     history: BTreeMap<Str, Written>,
     basis: Basis,
     specs: BTreeMap<Str, Arc<Spec>>,
     configured: Option<Configured>,
 }
 
-/// What all definitions depend on.
+/// The inputs that all resource definitions depend on.
 #[derive(Debug, Default, Clone)]
 struct Basis {
     op_defaults: Option<Element>,
@@ -41,7 +43,7 @@ impl Basis {
     fn same(&self, other: &Self) -> bool {
         let same_defaults = match (&self.op_defaults, &other.op_defaults) {
             (None, None) => true,
-            // What they refer to may have changed elsewhere.
+            // Elements that the defaults refer to may have changed.
             (Some(a), Some(b)) => a.ptr_eq(b) && stands_alone(a),
             _ => false,
         };
@@ -52,7 +54,7 @@ impl Basis {
     }
 }
 
-/// Facts before the status section.
+/// The facts before the status section is read.
 #[derive(Debug)]
 struct Configured {
     root: Element,
@@ -61,7 +63,7 @@ struct Configured {
 }
 
 impl Kept {
-    /// The facts before the status section, if they are as they were.
+    /// Returns the cached facts from before the status section, if they are still valid.
     pub(super) fn configured(&mut self, cib: &Element, input: &Input) -> Option<Facts> {
         let known = self.configured.as_ref()?;
         let configuration = |root: &Element| root.child("configuration").cloned();
@@ -86,7 +88,7 @@ impl Kept {
         Some(facts)
     }
 
-    /// Lends what is kept of definitions and history to facts that are about to be read.
+    /// Moves the cached definitions and history into facts that are about to be read.
     pub(super) fn lend(&mut self, facts: &mut Facts, op_defaults: Option<&Element>) {
         let basis = Basis {
             op_defaults: op_defaults.cloned(),
@@ -105,7 +107,7 @@ impl Kept {
         };
     }
 
-    /// Takes definitions back, and remembers the facts before the status section.
+    /// Caches the definitions and the facts from before the status section.
     pub(super) fn take_configured(&mut self, facts: &mut Facts, cib: &Element, input: &Input) {
         let specs = facts.rscs.iter().filter(|rsc| rsc.parent.is_none());
         let lasting = specs.filter(|rsc| stands_alone(&rsc.spec.element) && is_whole(&rsc.spec));
@@ -120,7 +122,7 @@ impl Kept {
         });
     }
 
-    /// Keeps the history that was read.
+    /// Caches the history that was read.
     pub(super) fn take_history(&mut self, facts: &Facts) {
         for (node, written) in facts.history.written() {
             let node = Arc::clone(&facts.nodes[node].id);
@@ -129,7 +131,7 @@ impl Kept {
     }
 }
 
-/// The CIB without what would keep a whole status section in memory.
+/// Returns the CIB without its status section, so that the cache does not keep that in memory.
 fn without_status(cib: &Element) -> Element {
     let mut root = cib.without_children();
     root.nodes_mut()
@@ -137,14 +139,15 @@ fn without_status(cib: &Element) -> Element {
     root
 }
 
-/// Whether the element, a definition or defaults, looks at nothing outside of itself.
+/// Whether the element (a definition or defaults) has no references outside itself.
 fn stands_alone(element: &Element) -> bool {
     !element
         .descendants()
         .any(|at| at.has("id-ref") || at.has("template"))
 }
 
-/// Whether reading the definition left nothing out: of what was left out is to be warned each time.
+/// Whether the definition was read without skipping anything. Skipped parts must cause a warning on
+/// every run.
 fn is_whole(spec: &Spec) -> bool {
     let members = || spec.element.children_named("primitive").count();
     (spec.tag != Tag::Group || spec.children.len() == members())
@@ -165,14 +168,14 @@ fn is_timeless(cib: &Element) -> bool {
         .iter()
         .filter_map(|name| cib.descend(&["configuration", name]))
         .collect();
-    // What is referred to may stand in any other section.
+    // A referenced element may be in any other section.
     let mut all = sections.iter().flat_map(|section| section.descendants());
     let refers = all.any(|element| element.has("id-ref"));
     let elsewhere = || cib.child("configuration").is_some_and(ruled);
     !sections.into_iter().any(ruled) && !(refers && elsewhere())
 }
 
-/// Whether the attributes of two CIBs are the same, versions and signatures of the last writer aside.
+/// Whether two CIBs have the same root attributes, ignoring version and last-writer attributes.
 fn same_root(a: &Element, b: &Element) -> bool {
     const OF_THE_VERSION: [&str; 7] = [
         "admin_epoch",
@@ -196,22 +199,25 @@ fn same_root(a: &Element, b: &Element) -> bool {
     sorted(a) == sorted(b)
 }
 
-/// What is written of one node, as read. An entry as read depends on its element; whom it is about, on the configuration.
+/// The parsed history of one node. A parsed entry depends on its element; its resource mapping
+/// depends on the configuration.
 #[derive(Debug, Clone)]
 pub(super) struct Written {
     resources: Element,
     pub(super) entries: Arc<[Known]>,
 }
 
-/// One `lrm_resource`, as far as it is the same in all decisions on one configuration.
+/// The part of an `lrm_resource` that is the same in all runs on one configuration.
 #[derive(Debug, Clone)]
 pub(super) struct Known {
     pub(super) recorded: Arc<Recorded>,
-    /// The element once more: what is compared for each entry of a large history has to be close by.
+    /// A second reference to the element, for locality: it is compared for every entry of a large
+    /// history.
     element: Element,
-    /// Whom it is about, if nothing but the configuration decides that.
+    /// The entry's resource, if the configuration alone determines it.
     pub(super) plain: Option<RscIdx>,
-    /// Nothing but a probe of such a resource that found nothing, by the agent that is configured.
+    /// Whether the entry holds only a probe of that resource, by the configured agent, that found
+    /// it inactive.
     pub(super) idle: bool,
 }
 
@@ -228,16 +234,16 @@ impl Known {
     }
 }
 
-/// History as it was read for the decision before.
+/// The history as parsed in the previous run.
 #[derive(Debug, Default)]
 pub(super) struct Recordings {
-    /// By id of the node.
+    /// History by node id.
     nodes: BTreeMap<Str, Written>,
-    /// Whether the configuration was the same then.
+    /// Whether the previous run had the same configuration.
     same_configuration: bool,
 }
 
-/// What is written of a node in this `lrm_resources`: as read before, where it is the same.
+/// Parses a node's `lrm_resources`, reusing cached entries that are unchanged.
 pub(super) fn written(facts: &mut Facts, node: NodeIdx, resources: &Element) -> Written {
     let known = facts.context.recorded.nodes.remove(&facts.nodes[node].id);
     let valid = facts.context.recorded.same_configuration;
@@ -263,17 +269,17 @@ pub(super) fn written(facts: &mut Facts, node: NodeIdx, resources: &Element) -> 
     }
 }
 
-/// History of one node as it was, to be walked along with what is written there now.
+/// A cursor over a node's cached history, advanced in step with its current history.
 struct Before {
     entries: Arc<[Known]>,
     at: usize,
 }
 
 impl Before {
-    /// How far ahead an entry is looked for where some were removed.
+    /// Maximum lookahead when searching for an entry after some were removed.
     const AHEAD: usize = 16;
 
-    /// The entry as read before.
+    /// Returns the cached entry for this element.
     fn find(&mut self, element: &Element) -> Option<&Known> {
         let ahead = self.entries.iter().skip(self.at).take(Self::AHEAD);
         let found = ahead
@@ -283,7 +289,7 @@ impl Before {
             self.at += skipped + 1;
             return Some(known);
         }
-        // One that changed stands where it stood.
+        // A changed entry keeps its position.
         let replaced = self.entries.get(self.at);
         if replaced.is_some_and(|known| Some(known.recorded.id()) == element.get("id")) {
             self.at += 1;

@@ -1,5 +1,5 @@
-//! From a history entry to the resource it is about: by name, by instance, or a resource nobody configured
-//! (rules/input §20).
+//! Maps a history entry to its resource: by name, by clone instance, or to a new removed (orphaned)
+//! resource (rules/input §20).
 
 use super::clone::{self, strip};
 use super::history::{HistoryEntry, Recorded};
@@ -29,13 +29,14 @@ pub(super) fn read_node(facts: &mut Facts, node: NodeIdx, resources: &Element) {
     }
 }
 
-/// Whether nothing follows from the entry but that the resource is not there: what reading it to its end would come to for
-/// a probe that found nothing, where nothing else counts. Nearly all entries of a large cluster are like that.
+/// Fast path for an entry that only shows the resource to be inactive. Has the same effect as fully
+/// reading a probe that found nothing, when nothing else applies. Returns whether it was taken, as
+/// it is for nearly all entries in a large cluster.
 fn is_idle(facts: &mut Facts, node: NodeIdx, position: u32, known: &Known) -> bool {
     let Some(rsc) = known.plain.filter(|_| known.idle) else {
         return false;
     };
-    // What was said of it once need not be said again, until something else is.
+    // The resource needs this update only once, until a non-idle entry for it is read.
     if !facts.context.resting[rsc] {
         let it = &mut facts.rscs[rsc];
         let expires = it.failure_timeout_ms > 0;
@@ -55,7 +56,7 @@ fn is_idle(facts: &mut Facts, node: NodeIdx, position: u32, known: &Known) -> bo
     true
 }
 
-/// Reads one entry to its end. // rules/input §23.1
+/// Reads one entry in full. // rules/input §23.1
 fn read_entry(facts: &mut Facts, node: NodeIdx, position: u32, known: &Known) -> Option<RscIdx> {
     let recorded = &known.recorded;
     let entry = &recorded.element;
@@ -108,7 +109,8 @@ fn read_lock(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Element) {
     }
 }
 
-// What already recurs there need not be started. // rules/input §23.1 step 4
+// Recurring operations that are already active on the node need not be started.
+// // rules/input §23.1 step 4
 fn wish_recurring(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Recorded) {
     let stopped = entry.stopped();
     for (position, op) in (0..).zip(&entry.ops) {
@@ -155,8 +157,9 @@ fn find(facts: &mut Facts, id: &str, node: NodeIdx) -> Option<RscIdx> {
         found
     };
     let it = &facts.rscs[found];
-    // An instance that this node knows by another name too, as stopped, goes by the name under which more is said of it;
-    // by the other one it would be stopped there and stay active here, for ever. (own rule, rules/input §20.1)
+    // If this node also knows the instance under another name, as stopped, use the name with the
+    // more informative history. With the other name, the stop would be recorded there while this
+    // entry stayed active forever. (own rule, rules/input §20.1)
     let two_names = |entry: HistoryEntry<'_>| entry.rsc == Some(found);
     if it.id == *id
         && it.history_id.is_some()
@@ -181,7 +184,7 @@ fn find(facts: &mut Facts, id: &str, node: NodeIdx) -> Option<RscIdx> {
     Some(found)
 }
 
-/// Which instance of an anonymous clone a history entry is about. // rules/input §20.2
+/// Selects the instance of an anonymous clone that a history entry belongs to. // rules/input §20.2
 fn instance_for(facts: &mut Facts, clone: RscIdx, base: &str, node: NodeIdx) -> Option<RscIdx> {
     let mut found = None;
     let mut candidate = None;
@@ -238,7 +241,7 @@ fn instance_for(facts: &mut Facts, clone: RscIdx, base: &str, node: NodeIdx) -> 
     }
 }
 
-/// The first node where any primitive of an instance is active or has an action under way.
+/// Returns the first node on which any primitive of the instance is active or has a pending action.
 fn first_location(facts: &Facts, instance: RscIdx) -> Option<NodeIdx> {
     facts.find_leaf(instance, &mut |leaf| {
         let it = &facts.rscs[leaf];
@@ -249,7 +252,8 @@ fn first_location(facts: &Facts, instance: RscIdx) -> Option<NodeIdx> {
     })
 }
 
-/// A resource that only history knows. // rules/input §20.4, §20.5
+/// Creates a removed (orphaned) resource that exists only in the history.
+/// // rules/input §20.4, §20.5
 fn removed_resource(facts: &mut Facts, entry: &Element, id: &str) -> Option<RscIdx> {
     let mut element = Element::new("primitive");
     for (name, value) in entry.attrs() {
@@ -301,13 +305,13 @@ fn map_launched(facts: &mut Facts, resources: &Element) {
 }
 
 impl Facts {
-    /// The resource that an entry of this id is about, if nothing but the configuration decides that: it has exactly this
-    /// name, and is in no clone and no bundle.
+    /// Returns the resource for a history entry with this id if the configuration alone determines
+    /// it: the resource has exactly this id and is not in a clone or bundle.
     pub(super) fn plain_in_history(&self, id: &str) -> Option<RscIdx> {
         self.rsc_by_id(id).filter(|rsc| self.is_plain(*rsc))
     }
 
-    /// Whether it is a configured primitive in no clone and no bundle.
+    /// Whether the resource is a configured primitive outside any clone or bundle.
     pub(in super::super) fn is_plain(&self, rsc: RscIdx) -> bool {
         let it = &self.rscs[rsc];
         let top = it.parent.map_or(it, |parent| &self.rscs[parent]);
@@ -315,7 +319,7 @@ impl Facts {
         it.is_primitive() && alone && !it.flags.removed
     }
 
-    /// The resource with this id, or known under it in history. // rules/input §20.1
+    /// Returns the resource with this id or this history name. // rules/input §20.1
     fn rsc_in_history(&self, id: &str) -> Option<RscIdx> {
         self.rsc_by_id(id)
             .or_else(|| self.context.history_names.get(id).copied())

@@ -1,4 +1,5 @@
-//! Meta-attributes: what a resource says, its ancestors say, the defaults say, and what follows from its parent.
+//! Meta-attributes of a resource, merged from its own sets, its ancestors' sets, the defaults and
+//! its parent's table.
 
 use super::Facts;
 use super::nvset;
@@ -7,7 +8,7 @@ use super::spec::Spec;
 use crate::policy::index::RscIdx;
 use crate::policy::nvtable::NvTable;
 
-/// The table of a resource about to be made. // rules/input §11.1
+/// Builds the meta-attribute table of a resource that is about to be created. // rules/input §11.1
 pub(super) fn build(
     facts: &Facts,
     spec: &Spec,

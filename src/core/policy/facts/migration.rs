@@ -1,5 +1,5 @@
-//! Live migrations caught half-way: the two sides are recorded on two nodes, and which one is to be believed follows
-//! from what else either node has recorded since (rules/input §24).
+//! Partial live migrations. The two halves are recorded on different nodes; what each node has
+//! recorded since then determines which half applies (rules/input §24).
 
 use super::Facts;
 use super::history::{self, HistoryOp};
@@ -7,7 +7,7 @@ use super::outcome::{Run, Seen};
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::terms::{Role, Verb};
 
-/// Both ends of a migration, by name.
+/// The source and target node names of a migration.
 struct Ends {
     source: String,
     target: String,
@@ -22,7 +22,8 @@ impl Ends {
     }
 }
 
-/// Ends of the migration if this entry has an effect: it must be about the node that recorded it.
+/// Returns the migration's ends if the entry applies, which requires that it refers to the node
+/// that recorded it.
 fn ends(facts: &Facts, run: &Run, op: &HistoryOp) -> Option<Ends> {
     let ends = Ends::of(op)?;
     let here = if op.task == Verb::MigrateTo {
@@ -76,7 +77,7 @@ pub(super) fn migrate_to_succeeded(facts: &mut Facts, run: &mut Run, seen: &Seen
         return;
     }
     if target_node.is_some_and(|node| online(&node)) && facts.unknown_on(rsc, &target) {
-        // It will be probed there.
+        // The resource will be probed on the target.
         return;
     }
     if let Some(target) = active_target {
@@ -135,14 +136,14 @@ pub(super) fn migrate_from_failed(facts: &mut Facts, run: &mut Run, seen: &Seen)
     }
 }
 
-/// Facts about the raw document, by the resource's own id and a node's name.
+/// Queries on the raw status section, by resource id and node name.
 impl Facts {
     fn online_by_name(&self, name: &str) -> Option<NodeIdx> {
         self.node_by_name(name)
             .filter(|&node| self.nodes[node].online)
     }
 
-    /// What the history of a node with this name has of a resource with this id.
+    /// Returns the recorded operations of the resource with this id on the named node.
     pub(super) fn recorded_ops(&self, id: &str, node: &str) -> Vec<HistoryOp> {
         let states = self
             .context
@@ -188,7 +189,7 @@ impl Facts {
             .filter(|op| op.rc == Some(0) && op.status == Some(0))
     }
 
-    /// *unknown on node*: nothing recorded there that has ended.
+    /// *unknown on node*: the node has no completed operation for the resource.
     fn unknown_on(&self, rsc: RscIdx, node: &str) -> bool {
         self.recorded_ops(self.rscs[rsc].id.as_str(), node)
             .iter()
@@ -207,7 +208,7 @@ impl Facts {
             })
     }
 
-    /// *not running after X on node*: needs the monitor to be the only one.
+    /// *not running after X on node*: applies only if there is exactly one monitor entry.
     fn stopped_after(&self, rsc: RscIdx, node: &str, than: &HistoryOp) -> bool {
         self.recorded(rsc, Verb::Monitor, node, None)
             .is_some_and(|op| {

@@ -1,7 +1,8 @@
-//! The facts: what is true now, read once from the CIB.
-//! Enters: a `Cib` and the `Input` of the run.
-//! Leaves: `Facts`: options, nodes, the resource tree with what history says about it, and wishes for actions.
-//! May touch: nothing; it is pure.
+//! Facts: the current cluster state, unpacked once from the CIB.
+//! Inputs: a `Cib` and the `Input` of the run.
+//! Outputs: `Facts`: options, nodes, the resource tree with its state from history, and requested
+//! actions.
+//! Side effects: none (pure).
 
 mod active;
 mod bundle;
@@ -62,14 +63,15 @@ use crate::cib::upgrade;
 use crate::terms::{DateTime, FEATURE_SET, RscId, Score, text};
 use crate::xml::Element;
 
-/// Step 1: what is true now (rules/input §35). Frozen when the next step starts.
+/// Result of step 1: the current cluster state (rules/input §35). Immutable once the next step
+/// starts.
 #[derive(Debug, Clone, Default)]
 pub struct Facts {
     /// The effective time (rules/input §2).
     pub now_s: i64,
-    /// Whether the input is a saved one with private values blanked (rules/input §28.2).
+    /// Whether the input is a saved CIB with private values blanked (rules/input §28.2).
     pub sanitized: bool,
-    /// Cluster options in force (rules/input §7).
+    /// Effective cluster options (rules/input §7).
     pub options: Options,
     /// Whether this partition has quorum (rules/input §2).
     pub quorate: bool,
@@ -87,9 +89,9 @@ pub struct Facts {
     pub known: IdxVec<RscIdx, NodeSet>,
     /// The resource list: top-level resources in list order (rules/placement §1.2).
     pub top: Vec<RscIdx>,
-    /// Template -> ids of resources that use it (rules/input §10).
+    /// Maps each template to the ids of the resources that use it (rules/input §10).
     pub templates: IndexMap<Str, Vec<Str>>,
-    /// Tag -> ids of the objects it names (rules/input §17).
+    /// Maps each tag to the ids of the objects it references (rules/input §17).
     pub tags: IndexMap<Str, Vec<Str>>,
     /// Tickets known from status (rules/input §17).
     pub tickets: BTreeMap<Str, Ticket>,
@@ -97,27 +99,28 @@ pub struct Facts {
     pub fence_device_known: bool,
     /// Whether "unfencing is in use" (rules/input §7.3).
     pub unfencing: bool,
-    /// Actions that unpacking asks for, in order of creation (rules/input §35).
+    /// Actions requested during unpacking, in creation order (rules/input §35).
     pub wishes: Vec<Wish>,
     /// Failed operations in order of recording, for display (rules/input §22.8).
     pub failed_ops: Vec<FailedOp>,
-    /// Operation history per node, as read (rules/input §20-§24), in the order of reading.
+    /// Operation history per node, in reading order (rules/input §20-§24).
     pub history: History,
-    /// Resources whose failure timeout is off for good (rules/input §25.2).
+    /// Resources whose failure timeout is permanently disabled (rules/input §25.2).
     pub timeouts_off: TimeoutsOff,
     /// Counts for display (rules/input §32).
     pub counts: Counts,
-    /// Failures that had consequences: whose, where, and which, when causes are recorded.
+    /// Failures that triggered recovery: resource, node and cause. Filled only when causes are
+    /// recorded.
     pub handled: Vec<(RscIdx, NodeIdx, Cause)>,
-    /// Score contributions so far, with causes, when they are recorded.
+    /// Score contributions so far, with their causes. Filled only when causes are recorded.
     pub contributions: Vec<Contribution>,
-    /// What was wrong in the input.
+    /// Problems found in the input.
     pub warnings: Vec<Warning>,
-    /// What later evaluations need: defaults, references, names.
+    /// Data for later evaluations: defaults, references and names.
     pub(crate) context: Context,
 }
 
-/// What unpacking keeps for evaluations that happen later.
+/// Data that unpacking retains for later evaluations.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) now: DateTime,
@@ -128,22 +131,22 @@ pub(crate) struct Context {
     op_defaults: Blocks,
     rsc_defaults: Blocks,
     templates: BTreeMap<Str, Element>,
-    /// Resources by id, and by the name that history knows them under.
+    /// Resources by id, and by their name in the history.
     names: ByName<Str, RscIdx>,
     history_names: ByName<Str, RscIdx>,
     /// Parameters that depend on the node, evaluated once (rules/input §11.4).
     params: Mutex<BTreeMap<(RscIdx, Option<NodeIdx>), Arc<NvTable>>>,
     digests: Mutex<BTreeMap<RscIdx, Vec<digest::Made>>>,
     pub(crate) status: Option<Element>,
-    /// Containers to stop when all history is known (rules/input §23.2 restart-container).
+    /// Containers to stop once all history has been read (rules/input §23.2 restart-container).
     container_stops: Vec<RscIdx>,
-    /// Resources that a stop was wished for, so that a later entry may take it back.
+    /// Resources with a requested stop, which a later entry may make optional.
     stops_wished: BTreeSet<RscIdx>,
-    /// Of which the entry that was read last said no more than that it is not there.
+    /// Whether a resource's most recently read entry only showed it to be inactive.
     resting: IdxVec<RscIdx, bool>,
-    /// History as it was read for the decision before.
+    /// The history as parsed in the previous run.
     recorded: kept::Recordings,
-    /// Definitions as they were read for the decision before; none if nothing is kept.
+    /// The definitions as parsed in the previous run; `None` without a cache.
     specs: Option<BTreeMap<Str, Arc<Spec>>>,
 }
 
@@ -160,7 +163,7 @@ impl std::clone::Clone for Context {
             templates: self.templates.clone(),
             names: self.names.clone(),
             history_names: self.history_names.clone(),
-            // What was evaluated depends on what is still to be read.
+            // Cached evaluations depend on what is yet to be read, so they are not copied.
             params: Mutex::default(),
             digests: Mutex::default(),
             status: self.status.clone(),
@@ -205,31 +208,31 @@ impl Facts {
         self.context.status.as_ref()
     }
 
-    /// Earliest time proposed so far at which something would be decided otherwise (rules/input §2).
+    /// Returns the earliest proposed time at which a decision could change (rules/input §2).
     #[must_use]
     pub fn recheck_by(&self) -> Option<i64> {
         self.context.recheck.by()
     }
 
-    /// Proposes a time for the next look (rules/input §2); it counts if it is in the future.
+    /// Proposes a recheck time (rules/input §2). Ignored unless it is in the future.
     pub fn propose_recheck(&self, at_s: i64) {
         self.context.recheck.propose(self.now_s, at_s);
     }
 
-    /// A score, with the health words as the options set them (rules/input §1.3).
+    /// Parses a score, with the health colours valued as the options define (rules/input §1.3).
     #[must_use]
     pub fn score(&self, text: &str) -> Option<Score> {
         self.options.health.parse(text)
     }
 
-    /// The resource with exactly this id.
+    /// Returns the resource with exactly this id.
     #[must_use]
     pub fn rsc_by_id(&self, id: &str) -> Option<RscIdx> {
         self.context.names.get(id).copied()
     }
 
-    /// The resource that a constraint means (rules/placement §7.1): by id, or by the name in history, which then stands for
-    /// the whole clone.
+    /// Resolves a resource name in a constraint (rules/placement §7.1): by id, or by history name,
+    /// which then refers to the whole clone.
     #[must_use]
     pub fn rsc_named(&self, id: &str) -> Option<RscIdx> {
         self.rsc_by_id(id).or_else(|| {
@@ -240,7 +243,8 @@ impl Facts {
         })
     }
 
-    /// Whether the CIB was written by a version that may mean something else by it. Nothing else is read of it then.
+    /// Whether the CIB has a newer feature set, whose semantics may differ. If so, nothing else is
+    /// read from it.
     #[must_use]
     pub fn is_newer(&self) -> bool {
         text::compare_versions(&self.feature_set, FEATURE_SET).is_gt()
@@ -253,7 +257,7 @@ impl Facts {
         });
     }
 
-    /// Something of the configuration is left out.
+    /// Adds a warning that part of the configuration is invalid and ignored.
     fn leave_out(&mut self, text: impl Into<String>) {
         self.warnings.push(Warning {
             text: text.into(),
@@ -265,13 +269,13 @@ impl Facts {
 /// A ticket (rules/input §17).
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Ticket {
-    /// Whether the cluster has it.
+    /// Whether the ticket is granted to this cluster.
     pub granted: bool,
     /// Whether it is in standby.
     pub standby: bool,
-    /// When it was granted last, or -1.
+    /// Time at which it was last granted, or -1.
     pub last_granted: i64,
-    /// All attributes but the id.
+    /// All attributes except the id.
     pub state: NvTable,
 }
 
@@ -280,9 +284,9 @@ pub struct Ticket {
 pub struct FailedOp {
     /// The resource.
     pub rsc: RscIdx,
-    /// Where.
+    /// The node on which the operation failed.
     pub node: NodeIdx,
-    /// Which entry of [`Facts::history`], and which operation in it.
+    /// Index of the entry in [`Facts::history`], and of the operation in that entry.
     pub entry: (usize, usize),
     /// `operation_key`, or the id of the entry.
     pub key: Str,
@@ -297,9 +301,9 @@ pub struct FailedOp {
 pub struct Counts {
     /// All instances.
     pub instances: u32,
-    /// Those that are told not to run.
+    /// Disabled instances.
     pub disabled: u32,
-    /// Those of the disabled that are blocked.
+    /// Disabled instances that are also blocked.
     pub blocked: u32,
 }
 
@@ -312,7 +316,7 @@ pub fn read(cib: &Element, input: &Input) -> Facts {
     facts
 }
 
-/// The same, with what the decision before left.
+/// Like `read`, but uses and updates the cache from the previous run.
 #[must_use]
 pub fn read_again(cib: &Element, input: &Input, kept: &mut Kept) -> Facts {
     let cib = &upgrade::understood(cib);
@@ -326,7 +330,7 @@ pub fn read_again(cib: &Element, input: &Input, kept: &mut Kept) -> Facts {
     facts
 }
 
-/// What is known before anybody asks what runs.
+/// Reads the facts that do not depend on the status section.
 fn read_configuration(cib: &Element, input: &Input, kept: Option<&mut Kept>) -> Facts {
     let configuration = cib.child("configuration");
     let section = |name: &str| configuration.and_then(|found| found.child(name));
@@ -347,7 +351,7 @@ fn read_configuration(cib: &Element, input: &Input, kept: Option<&mut Kept>) -> 
         },
         ..Facts::default()
     };
-    // rules/input §2 point 3: what a newer version means by its CIB is not for us to guess.
+    // rules/input §2 point 3: do not guess the semantics of a CIB from a newer version.
     if facts.is_newer() {
         let theirs = facts.feature_set.clone();
         facts.warn(format!(
@@ -410,7 +414,7 @@ fn read_status(facts: &mut Facts, cib: &Element) {
     counts::count(facts);
 }
 
-// rules/input §7.3: the exact text, wherever it is written.
+// rules/input §7.3: matches the exact text in any meta-attribute set.
 fn uses_unfencing(resources: &Element, defaults: Option<&Element>) -> bool {
     let asks = |pair: &Element| {
         matches!(pair.get("name"), Some("provides" | "requires"))
@@ -421,7 +425,8 @@ fn uses_unfencing(resources: &Element, defaults: Option<&Element>) -> bool {
         || defaults.is_some_and(|defaults| defaults.children().any(in_block))
 }
 
-/// Every resource, in document order, then by priority. // rules/input §2 points 8 and 9
+/// Reads all resources in document order, then sorts them by priority. // rules/input §2 points 8
+/// and 9
 fn read_resources(facts: &mut Facts, resources: &Element) {
     for template in resources.children_named("template") {
         if let Some(id) = template.get("id") {
@@ -434,7 +439,7 @@ fn read_resources(facts: &mut Facts, resources: &Element) {
         }
     }
     let implied = remote::scan(facts, resources);
-    // Instances come to it; most of what is written has none.
+    // Leave room for clone instances; most configured resources have none.
     let members = |top: &Element| 1 + top.children_named("primitive").count();
     let all = resources.children().map(members).sum::<usize>() + implied.len();
     facts.rscs.reserve(all + all / 2);
@@ -455,7 +460,7 @@ fn read_resources(facts: &mut Facts, resources: &Element) {
             Err(trouble) => {
                 unmake(facts, before);
                 facts.leave_out(trouble);
-                // Quirk: worded as shells look for it.
+                // Quirk: cluster shells match on this wording.
                 facts.leave_out(format!(
                     "Ignoring <{}> resource '{}' because configuration is invalid",
                     element.tag(),
@@ -471,14 +476,14 @@ fn read_resources(facts: &mut Facts, resources: &Element) {
         .sort_by_key(|&rsc| std::cmp::Reverse(rscs[rsc].priority));
 }
 
-/// Takes back what was made of a resource that is left out.
+/// Rolls back the partial creation of an invalid resource.
 fn unmake(facts: &mut Facts, before: usize) {
     facts.rscs.truncate(before);
     facts.known.truncate(before);
     facts.context.resting.truncate(before);
-    // What was found out about it is not true of the one that takes its place.
+    // Cached parameters would be wrong for the resource that reuses its index.
     facts.context.params = Mutex::default();
-    // A node that it was to reach is reached by who had the name before, if by anybody.
+    // A node that it was the connection for reverts to the earlier connection of that name, if any.
     for node in facts.nodes.indexes() {
         let it = &facts.nodes[node];
         if it.connection.is_some_and(|rsc| rsc.0 as usize >= before) {
@@ -492,8 +497,8 @@ fn unmake(facts: &mut Facts, before: usize) {
     }
 }
 
-/// Two resources of one name would be started beside each other, and history could not tell them apart: the first one has
-/// the name. (own rule, rules/input §9.1)
+/// Rejects duplicate resource ids; the first resource keeps the id. Otherwise both would be
+/// started, and the history could not distinguish them. (own rule, rules/input §9.1)
 fn its_own_names(
     facts: &Facts,
     rsc: RscIdx,
@@ -521,7 +526,7 @@ fn its_own_names(
     Ok(rsc)
 }
 
-/// The definition of a resource, as it was read before if its element is the same.
+/// Returns a resource's definition, from the cache if its element is unchanged.
 fn definition(facts: &mut Facts, element: &Element) -> Result<Arc<Spec>, spec::Invalid> {
     let specs = facts.context.specs.as_ref();
     let known = specs.and_then(|specs| specs.get(element.get("id")?));

@@ -1,4 +1,4 @@
-//! Nodes: who there is, of which kind, and in which state (rules/input §8, §18).
+//! Nodes, their kinds and their state (rules/input §8, §18).
 
 use super::rules::RuleInput;
 use super::{Facts, nvset};
@@ -8,14 +8,14 @@ use crate::policy::nvtable::{NvTable, Str};
 use crate::terms::{NodeName, Score, text};
 use crate::xml::Element;
 
-/// What a node is (rules/input §8.2).
+/// The kind of a node (rules/input §8.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeKind {
     /// A full member of the cluster.
     Cluster,
-    /// Reached through a connection resource, on a machine of its own.
+    /// A separate host, reached through a connection resource.
     Remote,
-    /// Reached through a connection resource, inside a virtual machine or container that the cluster runs.
+    /// A cluster-managed virtual machine or container, reached through a connection resource.
     Guest,
     /// Inside a replica of a bundle.
     Bundle,
@@ -30,7 +30,7 @@ pub enum NodeKind {
 pub struct Node {
     /// XML id.
     pub id: Str,
-    /// Name.
+    /// The node name.
     pub name: NodeName,
     /// Whether it is a Pacemaker Remote node of any kind (rules/input §8.2); see `Facts::node_kind`.
     pub pacemaker_remote: bool,
@@ -40,13 +40,15 @@ pub struct Node {
     pub base_score: Score,
     /// Probe mode of a new entry; `Never` for bundle nodes (rules/input §15.5).
     pub discovery: Discovery,
-    /// Up (rules/input §18.3). Connections of remote nodes change it again after assignment (rules/placement §18.6).
+    /// Whether the node is online (rules/input §18.3). For remote nodes, assigning the connection
+    /// may change this (rules/placement §18.6).
     pub online: bool,
-    /// Must be fenced before anything it may run is started elsewhere (rules/input §18.3, §27.2).
+    /// Must be fenced before resources that it may be running start elsewhere
+    /// (rules/input §18.3, §27.2).
     pub unclean: bool,
     /// Not yet a full member (rules/input §18.3 rules 5 and 9).
     pub pending: bool,
-    /// In standby: asked for, pending, or because of a failure (rules/input §18.1, §23.2).
+    /// In standby: on request, while pending, or because of a failure (rules/input §18.1, §23.2).
     pub standby: bool,
     /// In standby because of a failure (rules/input §23.2).
     pub standby_on_fail: bool,
@@ -54,7 +56,7 @@ pub struct Node {
     pub maintenance: bool,
     /// Was in maintenance in the last run (remote nodes; rules/input §18.6).
     pub maintenance_recorded: bool,
-    /// Leaving (rules/input §18.2).
+    /// Shutting down (rules/input §18.2).
     pub shutdown: bool,
     /// Expected to be a member (rules/input §18.2).
     pub expected_up: bool,
@@ -66,8 +68,8 @@ pub struct Node {
     pub needs_reset: bool,
     /// Probes allowed (rules/input §18.6).
     pub probes_allowed: bool,
-    /// Probed also where nothing is probed at the start: it came back, and what was known of it is forgotten. (own rule,
-    /// rules/input §18.1)
+    /// Probed even if startup probes are disabled, because the node rejoined and its history was
+    /// cleared. (own rule, rules/input §18.1)
     pub probe_all: bool,
     /// Its history has been read (rules/input §19).
     pub unpacked: bool,
@@ -77,16 +79,16 @@ pub struct Node {
     pub attributes: NvTable,
     /// Capacity (rules/input §8.3).
     pub utilization: NvTable,
-    /// Sum of priorities of what it runs (rules/input §26).
+    /// Sum of the priorities of its active resources (rules/input §26).
     pub priority: i64,
-    /// Primitives active there, in order of discovery (rules/input §26).
+    /// Primitives active on the node, in order of discovery (rules/input §26).
     pub running: Vec<RscIdx>,
-    /// Sum of its health attributes (rules/input §30), if a strategy is in force.
+    /// Sum of its health attributes (rules/input §30), if a health strategy is set.
     pub health: Score,
 }
 
 impl Node {
-    /// A node of which nothing is known yet.
+    /// Creates a node with no known state.
     #[must_use]
     pub fn new(id: Str, name: NodeName, pacemaker_remote: bool) -> Self {
         Self {
@@ -120,7 +122,7 @@ impl Node {
         }
     }
 
-    /// Whether resources may be placed here, scores aside (rules/placement §4.1).
+    /// Whether resources may be placed on the node, regardless of scores (rules/placement §4.1).
     #[must_use]
     pub fn available(&self) -> bool {
         self.online && !self.shutdown && !self.unclean && !self.standby && !self.maintenance
@@ -128,7 +130,7 @@ impl Node {
 }
 
 impl Facts {
-    /// What the node is (rules/input §8.2).
+    /// Returns the node's kind (rules/input §8.2).
     #[must_use]
     pub fn node_kind(&self, node: NodeIdx) -> NodeKind {
         let node = &self.nodes[node];
@@ -157,7 +159,7 @@ impl Facts {
         self.node_kind(node) == NodeKind::Remote
     }
 
-    /// The node of that name, any case (rules/input §8.1).
+    /// Finds a node by name, ignoring case (rules/input §8.1).
     #[must_use]
     pub fn node_by_name(&self, name: &str) -> Option<NodeIdx> {
         self.node_order
@@ -166,7 +168,7 @@ impl Facts {
             .find(|&node| self.nodes[node].name.as_str().eq_ignore_ascii_case(name))
     }
 
-    /// The container or virtual machine that the guest or bundle node lives in.
+    /// Returns the container or virtual machine resource that hosts a guest or bundle node.
     #[must_use]
     pub fn host_container(&self, node: NodeIdx) -> Option<RscIdx> {
         self.nodes[node]
@@ -175,7 +177,7 @@ impl Facts {
     }
 }
 
-/// Nodes as configured. // rules/input §8.1
+/// Reads the configured nodes. // rules/input §8.1
 pub(super) fn read(facts: &mut Facts, nodes: &Element, dc_uuid: Option<&str>) {
     for element in nodes.children_named("node") {
         let Some(id) = element.get("id") else {
@@ -208,7 +210,7 @@ pub(super) fn read(facts: &mut Facts, nodes: &Element, dc_uuid: Option<&str>) {
 }
 
 impl Facts {
-    /// Puts a node where it belongs in the node list. // rules/input §2
+    /// Inserts a node into the node list in name order. // rules/input §2
     pub(super) fn add_node(&mut self, node: Node) -> NodeIdx {
         let order = &self.node_order;
         let before = |&at: &NodeIdx| {
@@ -220,7 +222,7 @@ impl Facts {
         at
     }
 
-    /// By id, else by name, both in any case. // rules/input §8.1
+    /// Finds a node by id, or else by name, ignoring case. // rules/input §8.1
     pub(super) fn find_node(&self, id: &str, name: Option<&str>) -> Option<NodeIdx> {
         self.node_order
             .iter()

@@ -1,6 +1,7 @@
 //! Attribute sets: blocks of nvpairs merged by precedence (rules/input §4).
 //!
-//! Blocks are put in order of processing once; evaluating them is then a walk that adds what is missing.
+//! Blocks are sorted into processing order once; evaluation then walks them and adds the names that
+//! are still missing.
 
 use std::sync::Arc;
 
@@ -13,17 +14,17 @@ use crate::xml::Element;
 /// One block: `meta_attributes`, `instance_attributes`, `utilization`, `cluster_property_set`.
 #[derive(Debug, Clone)]
 pub(crate) struct Block {
-    /// The first rule, if any; the block only counts where it passes.
+    /// The first rule, if any; the block applies only if the rule is satisfied.
     pub(crate) rule: Option<Element>,
-    /// Names and values; no value means `#default`: forget the name.
+    /// Names and values. `None` stands for `#default`, which removes the name.
     pub(crate) pairs: Vec<(Str, Option<Str>)>,
 }
 
 /// Blocks in order of processing.
 pub(crate) type Blocks = Arc<[Block]>;
 
-/// The blocks of `parent` with this tag, in order of processing: by score, later ones first on ties, and before
-/// all others the one with the id `first`. // rules/input §4.1, §4.2
+/// Returns the blocks of `parent` with this tag in processing order: the one with the id `first`,
+/// then by score, with later blocks first on ties. // rules/input §4.1, §4.2
 pub(crate) fn collect(
     parent: &Element,
     tag: &str,
@@ -58,7 +59,8 @@ pub(crate) fn collect(
     found.into_iter().map(|(_, _, block)| block).collect()
 }
 
-// rules/input §4.3, and §3.4 point 1: the referenced value under a name of one's own.
+// rules/input §4.3, and §3.4 point 1: an `id-ref` pair may use the referenced value under its own
+// name.
 fn read_pair(pair: &Element, document: &Document) -> Option<(Str, Option<Str>)> {
     if pair.tag() != "nvpair" {
         return None;
@@ -72,12 +74,12 @@ fn read_pair(pair: &Element, document: &Document) -> Option<(Str, Option<Str>)> 
     ))
 }
 
-/// Whether what the blocks yield depends on more than themselves.
+/// Whether any block has a rule, which makes its result depend on external input.
 pub(crate) fn have_rules(blocks: &[Block]) -> bool {
     blocks.iter().any(|block| block.rule.is_some())
 }
 
-/// Adds what the blocks give to the table; names already there stay. // rules/input §4.2
+/// Adds the blocks' values to the table without overwriting existing names. // rules/input §4.2
 pub(crate) fn apply(
     blocks: &[Block],
     input: &RuleInput<'_>,
@@ -104,7 +106,7 @@ pub(crate) fn apply(
     }
 }
 
-/// `unset or true`: true unless the text says otherwise clearly.
+/// `unset or true`: whether the value is absent or parses as true.
 pub(crate) fn unset_or_true(value: Option<&str>) -> bool {
     value.is_none() || text::is_true(value)
 }

@@ -1,5 +1,5 @@
-//! Up, pending, leaving or unclean? Membership as the status section has it, and who must be fenced for it
-//! (rules/input §18).
+//! Determines from the status section whether each node is online, pending, shutting down or
+//! unclean, and which nodes must be fenced (rules/input §18).
 
 use super::node::Node;
 use super::options::QuorumPolicy;
@@ -54,7 +54,8 @@ fn node_state(facts: &mut Facts, element: &Element, dc_uuid: Option<&str>) {
         facts.nodes[at].fenced = text::at_least(element.get("node_fenced"), 0) != 0;
         return;
     }
-    // Also without any, a node that is seen gets its own names.
+    // A node in the status section gets its built-in attributes even if it has no transient
+    // attributes.
     let none = Element::new("transient_attributes");
     let transient = element.child("transient_attributes").unwrap_or(&none);
     facts.add_node_attributes(at, transient, true, dc_uuid);
@@ -82,9 +83,9 @@ fn node_state(facts: &mut Facts, element: &Element, dc_uuid: Option<&str>) {
     }
 }
 
-/// What a `node_state` says. // rules/input §18.2
+/// The parsed fields of a `node_state`. // rules/input §18.2
 struct Seen<'a> {
-    /// -1 never, 0 not now, else since when.
+    /// Time since which the node has been a member; 0 if it is not one now, -1 if it never was.
     member_s: i64,
     online_s: i64,
     join: Option<&'a str>,
@@ -185,7 +186,7 @@ fn online_with_fencing(facts: &mut Facts, at: NodeIdx, seen: &Seen<'_>) -> bool 
     } else if seen.online_s <= 0 {
         mark(facts, at, "peer process is no longer available", false);
     } else if is(seen.join, "member") {
-        // Nothing to say against it.
+        // A full member; nothing to do.
     } else if is(seen.join, "pending") || down {
         set_pending(&mut facts.nodes[at]);
     } else {
@@ -214,7 +215,7 @@ fn pending_too_long(facts: &Facts, seen: &Seen<'_>) -> bool {
     facts.now_s >= deadline_s
 }
 
-/// Whether a remote or guest node is up follows from its connection. // rules/input §18.5
+/// Derives whether a remote or guest node is online from its connection. // rules/input §18.5
 pub(super) fn remote_online(facts: &mut Facts, at: NodeIdx) {
     let Some(connection) = facts.nodes[at].connection else {
         facts.nodes[at].online = false;
@@ -250,7 +251,7 @@ pub(super) fn remote_online(facts: &mut Facts, at: NodeIdx) {
     }
 }
 
-/// Attributes of a remote or guest node, when its history is read. // rules/input §18.6
+/// Reads the attributes of a remote or guest node when its history is read. // rules/input §18.6
 pub(super) fn remote_attributes(
     facts: &mut Facts,
     at: NodeIdx,
@@ -263,7 +264,8 @@ pub(super) fn remote_attributes(
         node.unclean = false;
         node.seen = true;
     }
-    // Also without any, a node that is seen gets its own names.
+    // A node in the status section gets its built-in attributes even if it has no transient
+    // attributes.
     let none = Element::new("transient_attributes");
     let transient = element.child("transient_attributes").unwrap_or(&none);
     facts.add_node_attributes(at, transient, true, dc_uuid);

@@ -11,34 +11,34 @@ use crate::policy::nvtable::{NvTable, Str};
 use crate::terms::{DateTime, Role, Verb, span};
 use crate::xml::Element;
 
-/// What a failure leads to, least severe first (rules/input §16.4).
+/// The response to a failure, least severe first (rules/input §16.4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum OnFail {
-    /// As if it had worked.
+    /// Treat the operation as successful.
     #[default]
     Ignore,
-    /// Demote.
+    /// Demote the resource.
     Demote,
-    /// Stop, and start again, perhaps elsewhere.
+    /// Stop and start the resource, possibly on another node.
     Restart,
     /// Recover the connection of a remote node.
     ResetRemote,
     /// Restart the container.
     RestartContainer,
-    /// Away from this node.
+    /// Ban the resource from this node.
     Ban,
-    /// Touch nothing.
+    /// Take no further action on the resource.
     Block,
-    /// Stop everywhere.
+    /// Stop the resource on all nodes.
     Stop,
-    /// The node goes into standby.
+    /// Put the node in standby.
     Standby,
-    /// The node is fenced.
+    /// Fence the node.
     Fence,
 }
 
 impl OnFail {
-    /// As configured in `on-fail`.
+    /// Returns the name used in `on-fail`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -56,7 +56,8 @@ impl OnFail {
     }
 }
 
-/// What can be written in `on-fail`. What comes of it depends on the cluster ([`Facts::on_fail`]).
+/// The configurable values of `on-fail`. The effective response depends on the cluster
+/// ([`Facts::on_fail`]).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wanted {
     Ignore,
@@ -71,7 +72,7 @@ enum Wanted {
 }
 
 impl Wanted {
-    /// Anything else counts as if nothing were written.
+    /// Parses an `on-fail` value. An unknown value is treated as unset.
     fn read(text: &str) -> Option<Self> {
         const WORDS: [(&str, Wanted); 10] = [
             ("ignore", Wanted::Ignore),
@@ -91,10 +92,10 @@ impl Wanted {
     }
 }
 
-/// What an action needs before it may run (rules/input §16.5).
+/// The prerequisite for running an action (rules/input §16.5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Needs {
-    /// Nothing.
+    /// No prerequisite.
     #[default]
     Nothing,
     /// Quorum.
@@ -108,13 +109,13 @@ pub enum Needs {
 pub struct OpConfig {
     /// XML id.
     pub id: Str,
-    /// What is done.
+    /// The operation name.
     pub name: Verb,
-    /// Interval.
+    /// The interval in milliseconds.
     pub interval_ms: u64,
-    /// `role`, if given; an invalid one counts as given and Unknown.
+    /// `role`, if given; an invalid value is stored as Unknown.
     pub role: Option<Role>,
-    /// Whether `role` is given and not a role.
+    /// Whether `role` is given but invalid.
     pub role_invalid: bool,
     /// False if `enabled` is false.
     pub enabled: bool,
@@ -127,7 +128,7 @@ pub struct OpConfig {
 }
 
 impl OpConfig {
-    /// Whether the operation has parameters of its own, rules aside.
+    /// Whether the operation has its own parameters, regardless of rules.
     #[must_use]
     pub fn has_params(&self) -> bool {
         !self.params.is_empty()
@@ -141,7 +142,7 @@ pub struct OpMeta {
     pub op: Option<usize>,
     /// All names and values, `interval`, `timeout` and `start-delay` normalised to milliseconds.
     pub table: NvTable,
-    /// Timeout.
+    /// The timeout in milliseconds.
     pub timeout_ms: u64,
     /// Delay before a recurring operation runs for the first time.
     pub start_delay_ms: u64,
@@ -149,11 +150,11 @@ pub struct OpMeta {
     pub on_fail: OnFail,
     /// Role after a failure.
     pub fail_role: Role,
-    /// What it needs.
+    /// The action's prerequisite.
     pub needs: Needs,
 }
 
-/// What an operation comes to as far as its resource's definition and the defaults say.
+/// An operation's settings as derived from its resource's definition and the defaults.
 #[derive(Debug, Clone)]
 struct Table {
     op: Option<usize>,
@@ -162,7 +163,7 @@ struct Table {
     start_delay_ms: u64,
 }
 
-/// The tables of a definition that depend on nothing else: no rule, no time, no node.
+/// Cache of a definition's operation tables that do not depend on rules, time or node.
 #[derive(Debug, Default)]
 pub(super) struct OpTables(Mutex<Vec<(Task, u64, Table)>>);
 
@@ -182,7 +183,7 @@ impl OpTables {
 }
 
 impl Facts {
-    /// The `<op>` of a task and interval. // rules/input §16.1
+    /// Finds the `<op>` for a task and interval. // rules/input §16.1
     #[must_use]
     pub fn find_op(
         &self,
@@ -206,7 +207,8 @@ impl Facts {
         })
     }
 
-    /// The meta table of an action and what follows from it. // rules/input §16.2 - §16.5
+    /// Returns an action's meta table and the settings derived from it. // rules/input §16.2 -
+    /// §16.5
     #[must_use]
     pub fn op_meta(
         &self,
@@ -241,7 +243,8 @@ impl Facts {
         }
     }
 
-    /// Position of the `<op>`, and the table: what an action that is only planned takes of `op_meta`.
+    /// Returns the position of the `<op>` and the meta table: the part of `op_meta` that a
+    /// scheduled action needs.
     pub(in super::super) fn op_planned(
         &self,
         rsc: RscIdx,
@@ -253,11 +256,11 @@ impl Facts {
         (op, table)
     }
 
-    /// What an action needs before it may run. // rules/input §16.5
+    /// Returns the prerequisite for running an action. // rules/input §16.5
     pub(in super::super) fn op_needs(&self, rsc: RscIdx, task: &Task) -> Needs {
         let begins = match task {
             Task::Resource(Verb::Start | Verb::Promote) => true,
-            // What runs already is looked after and ended whatever was lost.
+            // Active resources are monitored and stopped regardless of lost nodes or quorum.
             Task::Resource(
                 Verb::Stop
                 | Verb::Monitor
@@ -283,7 +286,7 @@ impl Facts {
         }
     }
 
-    /// The table, from what was found out before if that can't have changed.
+    /// Returns the operation's table, from the cache if it cannot have changed.
     fn op_table(&self, rsc: RscIdx, node: Option<NodeIdx>, task: &Task, interval_ms: u64) -> Table {
         let tables = &self.rscs[rsc].spec.tables;
         if let Some(table) = tables.get(task, interval_ms) {
@@ -335,7 +338,7 @@ impl Facts {
         }
     }
 
-    /// Steps 1 to 4 of the table.
+    /// Performs steps 1 to 4 of building the meta table.
     fn op_meta_table(
         &self,
         rsc: RscIdx,
@@ -359,7 +362,7 @@ impl Facts {
                 &mut table,
             );
             for (name, value) in op.element.shared_attrs() {
-                // These two are set below, or nothing to agents.
+                // `interval` is set below, and `id` is irrelevant to agents.
                 if !matches!(&**name, "id" | "interval") {
                     table.set(Str::clone(name), value);
                 }
@@ -393,7 +396,7 @@ impl Facts {
         table
     }
 
-    /// Extra parameters of the `<op>` itself, for a node. // rules/input §16.7 step 3
+    /// Returns the `<op>`'s own parameters, evaluated for a node. // rules/input §16.7 step 3
     #[must_use]
     pub fn op_params(&self, rsc: RscIdx, op: usize, node: Option<NodeIdx>) -> NvTable {
         let mut table = NvTable::new();
@@ -524,7 +527,7 @@ impl Facts {
     }
 }
 
-/// Timeouts: a number with a unit; anything else is 20 s. // rules/input §16.2 step 6
+/// Parses a timeout: a number with a unit. Anything else yields 20 s. // rules/input §16.2 step 6
 fn timeout_ms(text: Option<&str>) -> u64 {
     const DEFAULT_MS: u64 = 20_000;
     text.filter(|text| !text.trim_start().starts_with('P'))

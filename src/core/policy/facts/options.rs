@@ -1,4 +1,4 @@
-//! Cluster options in force (rules/input §7).
+//! Effective cluster options (rules/input §7).
 
 use std::sync::Arc;
 
@@ -9,17 +9,17 @@ use crate::policy::nvtable::{NvTable, Str};
 use crate::terms::{FenceAction, HealthScores, Score, span, text};
 use crate::xml::Element;
 
-/// What a partition without quorum does (rules/input §7.2), as effective for this run.
+/// The effective `no-quorum-policy` for this run (rules/input §7.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum QuorumPolicy {
-    /// Stop everything.
+    /// Stop all resources.
     #[default]
     Stop,
-    /// Keep what runs, start nothing new.
+    /// Keep active resources running, but start no others.
     Freeze,
-    /// Go on as if quorate.
+    /// Continue as if quorate.
     Ignore,
-    /// Demote what is promoted, and stop the rest.
+    /// Demote promoted instances and stop other resources.
     Demote,
     /// Fence the whole partition.
     Fence,
@@ -28,30 +28,30 @@ pub enum QuorumPolicy {
 /// How free capacity is used (rules/placement §16).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum PlacementStrategy {
-    /// Utilization does not count.
+    /// Utilization is ignored.
     #[default]
     Default,
-    /// Utilization bans only.
+    /// Utilization only bans nodes that lack capacity.
     Utilization,
-    /// As few nodes as possible.
+    /// Use as few nodes as possible.
     Minimal,
     /// Spread by free capacity.
     Balanced,
 }
 
-/// How health attributes count (rules/input §30).
+/// How node health attributes are applied (rules/input §30).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum HealthStrategy {
-    /// Not at all.
+    /// Health attributes are ignored.
     #[default]
     None,
-    /// Red bans.
+    /// A red attribute bans the node.
     MigrateOnRed,
-    /// Anything but green bans.
+    /// Any attribute other than green bans the node.
     OnlyGreen,
-    /// Scores add up, from a base.
+    /// Health scores are added to a base score.
     Progressive,
-    /// Scores add up.
+    /// Health scores are summed.
     Custom,
 }
 
@@ -69,7 +69,8 @@ impl HealthStrategy {
     }
 }
 
-/// Options as the policy uses them. Texts that go into the graph are kept as configured (rules/input §7.1).
+/// Cluster options as used by the policy engine. Values that go into the graph keep their
+/// configured text (rules/input §7.1).
 #[derive(Debug, Clone)]
 #[expect(
     missing_docs,
@@ -90,7 +91,7 @@ pub struct Options {
     pub fencing_timeout: Str,
     pub have_watchdog: bool,
     pub concurrent_fencing: bool,
-    /// In effect: fencing-enabled and startup-fencing.
+    /// Effective value: true only if both fencing-enabled and startup-fencing are.
     pub startup_fencing: bool,
     pub priority_fencing_delay_s: i64,
     pub node_pending_timeout_s: i64,
@@ -102,11 +103,11 @@ pub struct Options {
     pub cancel_removed_actions: bool,
     pub health_strategy: HealthStrategy,
     pub health_base: Score,
-    /// What the words red, yellow and green are worth in any score.
+    /// The values of red, yellow and green in any score.
     pub health: HealthScores,
     pub placement_strategy: PlacementStrategy,
     pub cluster_name: Option<Str>,
-    /// Everything as configured.
+    /// All options as configured.
     pub table: NvTable,
 }
 
@@ -145,8 +146,8 @@ impl Default for Options {
     }
 }
 
-/// Options in force: the property sets of `crm_config` merged, invalid values replaced by the default.
-/// // rules/input §7.1
+/// Reads the effective options: merges the property sets of `crm_config` and replaces invalid
+/// values with defaults. // rules/input §7.1
 pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Element) {
     let mut table = NvTable::new();
     if let Some(crm_config) = crm_config {
@@ -234,7 +235,7 @@ struct Look<'a> {
 }
 
 impl Look<'_> {
-    /// The value under the name, else under the old name.
+    /// Returns the value under the current name, or else under the legacy name.
     fn get(&self, names: [&str; 2]) -> Option<&Str> {
         names.iter().find_map(|name| self.table.get_shared(name))
     }
@@ -260,7 +261,7 @@ impl Look<'_> {
     }
 }
 
-/// Milliseconds as seconds to compare with epoch times.
+/// Converts milliseconds to seconds for comparison with epoch times.
 pub(super) fn seconds(ms: u64) -> i64 {
     i64::try_from(span::ms_to_s(ms)).unwrap_or(i64::MAX)
 }
@@ -305,7 +306,8 @@ fn read_strategy(look: &Look<'_>) -> HealthStrategy {
     }
 }
 
-// rules/input §30: in the order red, green, yellow, each seeing the words as set so far.
+// rules/input §30: evaluated in the order red, green, yellow; each can use the colours defined
+// before it.
 fn read_health_scores(options: &mut Options, look: &Look<'_>, strategy: HealthStrategy) {
     options.health = match strategy {
         HealthStrategy::None => HealthScores::default(),

@@ -1,5 +1,5 @@
-//! One recorded result after the other, oldest first: what each says about the role, and whether it counts as a
-//! failure (rules/input §22).
+//! Interprets recorded results in order, oldest first: the role that each implies, and whether it
+//! is a failure (rules/input §22).
 
 use super::history::{HistoryOp, Recorded};
 use super::operation::{OnFail, OpMeta};
@@ -9,18 +9,18 @@ use crate::policy::index::{NodeIdx, RscIdx};
 use crate::policy::report::Cause;
 use crate::terms::{Role, Score, Verb};
 
-/// What reading an entry has led to so far.
+/// The state accumulated while reading one history entry.
 #[derive(Debug)]
 pub(super) struct Run {
     pub(super) rsc: RscIdx,
     pub(super) node: NodeIdx,
     /// Position in `Facts::history`.
     pub(super) entry: usize,
-    /// What the failures so far call for.
+    /// The response required by the failures so far.
     pub(super) on_fail: OnFail,
-    /// The last result that counted as a failure.
+    /// The last result that was treated as a failure.
     pub(super) last_failure: Option<HistoryOp>,
-    /// Where that handling came from.
+    /// The cause of `on_fail`.
     pub(super) cause: Option<Cause>,
 }
 
@@ -34,7 +34,8 @@ pub(super) struct Seen<'a> {
     pub(super) status: i32,
     pub(super) recorded_rc: i32,
     pub(super) recorded_status: i32,
-    /// A probe whose failure means "not running here, and never will".
+    /// Whether this is a probe whose failure means that the resource is not running on the node and
+    /// cannot run there.
     pub(super) maskable: bool,
     pub(super) expired: bool,
 }
@@ -131,7 +132,7 @@ pub(super) fn meta_of(facts: &Facts, run: &Run, seen: &Seen) -> OpMeta {
     facts.op_meta(run.rsc, Some(run.node), &task, seen.op.interval_ms)
 }
 
-/// What the result really says. // rules/input §22.3
+/// Remaps the exit and execution status to their effective values. // rules/input §22.3
 fn remap(facts: &mut Facts, run: &mut Run, seen: &mut Seen) {
     let (rsc, node) = (run.rsc, run.node);
     let effective = match seen.rc {
@@ -173,8 +174,9 @@ fn remap(facts: &mut Facts, run: &mut Run, seen: &mut Seen) {
             if probe || target == 7 || !facts.rscs[rsc].flags.managed {
                 seen.status = DONE;
                 facts.rscs[rsc].role = Role::Stopped;
-                // Who only looks whether it stays away takes back no more than others that succeed (rules/input §22.6). By the
-                // table of §22.3 it would lift a standby, be cancelled for it, and then there is the standby again.
+                // A Stopped-role monitor clears no more failure handling than other successful
+                // operations (rules/input §22.6). By the table in §22.3 it would lift a standby and
+                // be cancelled as a result, which would restore the standby.
                 let watches_absence = !probe && seen.op.interval_ms > 0 && target == 7;
                 if !watches_absence {
                     run.on_fail = OnFail::Ignore;
@@ -220,7 +222,7 @@ fn block_if_unrecoverable(facts: &mut Facts, run: &Run, seen: &Seen) {
     }
 }
 
-/// Results too old to count; true if there is nothing more to do. // rules/input §22.4
+/// Handles an expired result. Returns true if it needs no further processing. // rules/input §22.4
 fn expired_ends_it(facts: &mut Facts, run: &Run, seen: &mut Seen) -> bool {
     if seen.maskable && seen.recorded_rc != seen.op.target_rc {
         let role = &mut facts.rscs[run.rsc].role;
@@ -259,7 +261,7 @@ fn masked_probe(facts: &mut Facts, run: &mut Run, seen: &Seen) {
     );
 }
 
-/// A bad result with the handling that is configured. // rules/input §22.6 "all others"
+/// Applies the configured failure handling to a failed result. // rules/input §22.6 "all others"
 fn failed(facts: &mut Facts, run: &mut Run, seen: &Seen) {
     let meta = meta_of(facts, run, seen);
     let stopping_in_container =
@@ -296,7 +298,7 @@ fn failure_ban(facts: &mut Facts, run: &Run, seen: &Seen, meta: &OpMeta) {
     );
 }
 
-/// Whom a hard error bans: the resource, or its whole anonymous clone.
+/// Returns the resource that a hard error bans: the resource itself, or its whole anonymous clone.
 pub(super) fn target_of(facts: &Facts, rsc: RscIdx) -> RscIdx {
     if facts.rscs[rsc].flags.unique {
         rsc
@@ -314,7 +316,7 @@ fn connection_lost(facts: &mut Facts, node: NodeIdx) {
     }
 }
 
-/// Why a failure has an effect.
+/// Builds the cause that describes a failure.
 pub(super) fn cause_of(run: &Run, seen: &Seen, on_fail: &'static str) -> Cause {
     Cause::Failure {
         rsc: run.rsc,
@@ -327,7 +329,7 @@ pub(super) fn cause_of(run: &Run, seen: &Seen, on_fail: &'static str) -> Cause {
     }
 }
 
-/// Running, in the role that a start leaves: *active\**. // rules/input §22.6
+/// Sets the role that follows a start: *active\**. // rules/input §22.6
 pub(super) fn set_active_role(facts: &mut Facts, rsc: RscIdx) {
     let top = facts.top_of(rsc);
     let role = if facts.rscs[top].flags.promotable {
@@ -338,7 +340,7 @@ pub(super) fn set_active_role(facts: &mut Facts, rsc: RscIdx) {
     facts.rscs[rsc].role = role;
 }
 
-/// What a result that counts as this exit status says about the role. // rules/input §22.6
+/// Updates the role for a result that is treated as having this exit status. // rules/input §22.6
 fn update_role(facts: &mut Facts, run: &mut Run, seen: &Seen, exit: i32) {
     let rsc = run.rsc;
     let op = seen.op;
@@ -434,7 +436,7 @@ fn pending(facts: &mut Facts, run: &mut Run, seen: &Seen) {
     }
 }
 
-/// Keeps a failed operation for display, once per key and node. // rules/input §22.8
+/// Records a failed operation for display, once per key and node. // rules/input §22.8
 pub(super) fn record_failed(facts: &mut Facts, run: &Run, seen: &Seen) {
     if !facts.nodes[run.node].online {
         return;

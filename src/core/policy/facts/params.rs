@@ -1,4 +1,5 @@
-//! Parameters of a resource for a node, and what a colocation or rule reads of a node (rules/input §11.4, §8.3).
+//! Per-node resource parameters, and node attribute lookup for colocations and rules
+//! (rules/input §11.4, §8.3).
 
 use std::sync::Arc;
 
@@ -9,8 +10,8 @@ use crate::policy::index::{NodeIdx, RscIdx};
 use crate::policy::nvtable::NvTable;
 
 impl Facts {
-    /// Parameters of a resource as they are for a node, or without one; ancestors add what is missing.
-    /// // rules/input §11.4
+    /// Returns a resource's parameters, evaluated for a node if one is given. Ancestors supply
+    /// missing values. // rules/input §11.4
     #[must_use]
     pub fn params(&self, rsc: RscIdx, node: Option<NodeIdx>) -> Arc<NvTable> {
         let ruled = self
@@ -50,13 +51,13 @@ impl Facts {
         table
     }
 
-    /// The resource and its ancestors, nearest first.
+    /// Iterates over the resource and its ancestors, nearest first.
     pub(super) fn lineage(&self, rsc: RscIdx) -> impl Iterator<Item = RscIdx> + '_ {
         std::iter::successors(Some(rsc), |&at| self.rscs[at].parent)
     }
 
-    /// A node attribute as a resource with `container-attribute-target` sees it (rules/input §8.3 "with target"): for guests
-    /// and target `host`, that of the host, which is `host_of(container)`.
+    /// Returns a node attribute, honouring `container-attribute-target` (rules/input §8.3 "with
+    /// target"). For a guest node with target `host`, reads it from the host, `host_of(container)`.
     pub fn attribute_for<'a>(
         &'a self,
         node: NodeIdx,

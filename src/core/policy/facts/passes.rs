@@ -1,5 +1,5 @@
-//! The order in which the status section is read: what one node's history shows may decide whether another one's is
-//! to be believed (rules/input §19).
+//! The order of passes over the status section. One node's history can determine whether another
+//! node's history is trusted (rules/input §19).
 
 use super::{Facts, mapping, online};
 use crate::policy::index::NodeIdx;
@@ -12,7 +12,7 @@ pub(super) fn read_status(facts: &mut Facts, status: &Element, dc_uuid: Option<&
     online::first_pass(facts, status, dc_uuid);
     while history_pass(facts, status, dc_uuid, false) {}
     history_pass(facts, status, dc_uuid, facts.options.fencing_enabled);
-    // Remembered in front, handled in reverse: the order of remembering. // rules/input §19 step 4
+    // Entries were prepended, so reversing restores the recording order. // rules/input §19 step 4
     for container in std::mem::take(&mut facts.context.container_stops)
         .into_iter()
         .rev()
@@ -37,7 +37,7 @@ pub(super) fn read_status(facts: &mut Facts, status: &Element, dc_uuid: Option<&
     }
 }
 
-/// Takes every history that can be taken now; says whether there was one.
+/// Reads every node history that can be read now. Returns whether there was any.
 fn history_pass(facts: &mut Facts, status: &Element, dc_uuid: Option<&str>, fence: bool) -> bool {
     let mut took = false;
     for state in status.children_named("node_state") {

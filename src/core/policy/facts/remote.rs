@@ -1,5 +1,5 @@
-//! Remote and guest nodes: found in the configuration before resources are read, linked to their connections after
-//! (rules/input §14).
+//! Remote and guest nodes: discovered in the configuration before resources are read, and linked to
+//! their connections afterwards (rules/input §14).
 
 use super::Facts;
 use super::bundle::set;
@@ -8,7 +8,7 @@ use crate::policy::index::RscIdx;
 use crate::terms::NodeName;
 use crate::xml::Element;
 
-/// What `remote-*` meta-attributes ask for.
+/// The values of the `remote-*` meta-attributes.
 #[derive(Debug, Default)]
 pub(super) struct Implied {
     pub(super) node: Option<String>,
@@ -19,8 +19,8 @@ pub(super) struct Implied {
     pub(super) is_managed: Option<String>,
 }
 
-/// Creates the nodes that resources imply, and the connections which nobody wrote: these are to be read after all
-/// configured resources. // rules/input §14.1
+/// Creates the nodes that resources imply. Returns the implicit connection resources, which must be
+/// read after all configured resources. // rules/input §14.1
 pub(super) fn scan(facts: &mut Facts, resources: &Element) -> Vec<Element> {
     let mut implied = Vec::new();
     for child in resources.children() {
@@ -83,7 +83,7 @@ fn is_connection(primitive: &Element) -> bool {
     })
 }
 
-/// Creates a remote node of that name unless there is one.
+/// Creates a remote node with this name unless one exists.
 pub(super) fn ensure_node(facts: &mut Facts, name: &str) {
     if facts.node_by_name(name).is_none() {
         let mut node = Node::new(name.into(), NodeName::from(name), true);
@@ -92,7 +92,8 @@ pub(super) fn ensure_node(facts: &mut Facts, name: &str) {
     }
 }
 
-/// The connection primitive that reaches into what `launcher` launches. // rules/input §14.2
+/// Builds the implicit connection primitive for the guest node that `launcher` launches.
+/// // rules/input §14.2
 pub(super) fn implied_connection(id: &str, launcher: &str, implied: &Implied) -> Element {
     let mut meta = vec![("internal_rsc", "true"), ("container", launcher)];
     meta.extend(
@@ -138,7 +139,7 @@ pub(super) fn implied_connection(id: &str, launcher: &str, implied: &Implied) ->
     out.with_child(operations)
 }
 
-/// Links resources to what launches them, and connections to their nodes. // rules/input §14.3
+/// Links resources to their launchers, and connections to their nodes. // rules/input §14.3
 pub(super) fn link(facts: &mut Facts) {
     for top in facts.top.clone() {
         for leaf in facts.leaves(top) {
@@ -167,7 +168,7 @@ fn link_launcher(facts: &mut Facts, leaf: RscIdx) {
     }
 }
 
-/// Gives the node of that name its connection, if the resource is one.
+/// If the resource is a connection, links it to the node of the same name.
 pub(super) fn link_connection(facts: &mut Facts, rsc: RscIdx) {
     if !facts.rscs[rsc].flags.connection {
         return;

@@ -1,4 +1,5 @@
-//! The resource tree: one struct for what all resources have, one enum for what differs (rules/input §9).
+//! The resource tree: one struct for the fields common to all resources, and one enum for the
+//! kind-specific ones (rules/input §9).
 
 use crate::xml::Element;
 use std::ops::Deref;
@@ -12,21 +13,21 @@ use crate::terms::{Role, RscId, Score, Verb};
 
 use super::operation::OpConfig;
 
-/// What a resource is. Ordered as the spec compares kinds (rules/placement §2.2).
+/// The kind of a resource, in the order in which the spec compares kinds (rules/placement §2.2).
 #[derive(Debug, Clone, PartialEq)]
 pub enum Kind {
-    /// Something with an agent.
+    /// A resource with an agent.
     Primitive,
     /// Members that start in order on one node.
     Group(Group),
     /// Instances of a primitive or group.
     Clone(Clone),
-    /// A container, perhaps replicated, perhaps with a primitive inside.
+    /// A container, optionally replicated and optionally containing a primitive.
     Bundle(Bundle),
 }
 
 impl Kind {
-    /// Place in the order primitive < group < clone < bundle.
+    /// Returns the rank in the order primitive < group < clone < bundle.
     #[must_use]
     pub fn rank(&self) -> u8 {
         match self {
@@ -38,35 +39,35 @@ impl Kind {
     }
 }
 
-/// What only groups have (rules/input §12).
+/// Group-specific settings (rules/input §12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Group {
-    /// Members start one after the other.
+    /// Whether members start in sequence.
     pub ordered: bool,
-    /// Members stay together.
+    /// Whether members run on the same node.
     pub colocated: bool,
 }
 
-/// What only clones have (rules/input §13).
+/// Clone-specific settings (rules/input §13).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Clone {
-    /// `clone-max` as effective.
+    /// The effective `clone-max`.
     pub max: u32,
-    /// `clone-node-max` as effective.
+    /// The effective `clone-node-max`.
     pub node_max: u32,
     /// `promoted-max`; 0 when not promotable.
     pub promoted_max: u32,
     /// `promoted-node-max`; 0 when not promotable.
     pub promoted_node_max: u32,
-    /// `ordered`: instances start one after the other.
+    /// `ordered`: instances start in sequence.
     pub ordered: bool,
-    /// `interleave`: instances only wait for their neighbour on the same node.
+    /// `interleave`: instances depend only on the other resource's instance on the same node.
     pub interleave: bool,
     /// `clone-min`, if given.
     pub min: Option<u32>,
 }
 
-/// What only bundles have (rules/input §15).
+/// Bundle-specific settings (rules/input §15).
 #[derive(Debug, Clone, PartialEq)]
 pub struct Bundle {
     /// Replicas, in order of offset.
@@ -86,15 +87,15 @@ pub struct Bundle {
 /// One replica of a bundle (rules/input §15.3).
 #[derive(Debug, Clone, PartialEq)]
 pub struct Replica {
-    /// 0, 1, ...
+    /// Zero-based index of the replica.
     pub offset: u32,
     /// The container.
     pub container: RscIdx,
-    /// The address resource.
+    /// The IP address resource.
     pub ip: Option<RscIdx>,
-    /// The address.
+    /// The IP address.
     pub ip_address: Option<Str>,
-    /// The connection.
+    /// The connection resource.
     pub connection: Option<RscIdx>,
     /// The bundle node.
     pub node: Option<NodeIdx>,
@@ -113,36 +114,36 @@ pub struct Agent {
     pub kind: Str,
 }
 
-/// What to do when active on several nodes (rules/input §9.3).
+/// The response to a resource being active on several nodes (rules/input §9.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum MultipleActive {
-    /// Stop all, start one.
+    /// Stop it on all nodes, then start it on one.
     #[default]
     StopStart,
-    /// Stop all.
+    /// Stop it on all nodes.
     StopOnly,
-    /// Touch nothing.
+    /// Take no action.
     Block,
-    /// Stop only those that should not be.
+    /// Stop it only on the unexpected nodes.
     StopUnexpected,
 }
 
-/// What must be given before it may start (rules/input §9.5). Ordered: each includes what is before it, as far as
-/// fencing is concerned.
+/// The prerequisite for starting a resource (rules/input §9.5). Ordered: with respect to fencing,
+/// each variant includes the preceding ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Requires {
-    /// Nothing.
+    /// No prerequisite.
     #[default]
     Nothing,
     /// Quorum.
     Quorum,
     /// Quorum and fencing of lost nodes.
     Fencing,
-    /// And that its node was unfenced.
+    /// Quorum, fencing of lost nodes, and unfencing of its own node.
     Unfencing,
 }
 
-/// Independent marks on a resource (rules/input §9.3, §20-§26; rules/placement §2.2).
+/// Independent flags of a resource (rules/input §9.3, §20-§26; rules/placement §2.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -151,19 +152,19 @@ pub enum Requires {
 pub struct Flags {
     /// May be started and stopped (rules/input §9.3).
     pub managed: bool,
-    /// Nothing may be done about it (rules/placement §18.2).
+    /// No actions may be taken on it (rules/placement §18.2).
     pub blocked: bool,
     /// A failure is recorded (rules/input §23.2).
     pub failed: bool,
-    /// The failure calls for a stop (rules/input §23.2).
+    /// The failure requires a stop (rules/input §23.2).
     pub stop_required: bool,
     /// Its failure is configured to be ignored (rules/input §22.6).
     pub failure_ignored: bool,
     /// In maintenance (rules/input §9.3).
     pub maintenance: bool,
-    /// Its preferences count for what it depends on (rules/placement §7.5).
+    /// Its preferences influence the resources it is colocated with (rules/placement §7.5).
     pub critical: bool,
-    /// Wants notifications.
+    /// Notifications are enabled.
     pub notify: bool,
     /// May be migrated live (rules/input §9.3).
     pub migratable: bool,
@@ -179,28 +180,30 @@ pub struct Flags {
     pub removed: bool,
     /// Removed, and its history names a launcher (rules/input §20.4).
     pub removed_launched: bool,
-    /// Probed only where the table says so (rules/input §15.3, rules/placement §7.3).
+    /// Probed only on nodes marked for exclusive discovery in its table (rules/input §15.3,
+    /// rules/placement §7.3).
     pub exclusive_discovery: bool,
     /// A start is pending in history (rules/input §22.8).
     pub start_pending: bool,
-    /// A bundle's connection: may run elsewhere than its container (rules/input §15.5).
+    /// A bundle's connection, which may run on a different node from its container
+    /// (rules/input §15.5).
     pub nesting_allowed: bool,
     /// A bundle's container (rules/placement §2.2).
     pub replica_container: bool,
-    /// Made by the cluster, not configured.
+    /// Created implicitly by the cluster, not configured.
     pub internal: bool,
 }
 
-/// An action that was under way (rules/input §22.8).
+/// A pending action (rules/input §22.8).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pending {
-    /// What is done.
+    /// The action's task.
     pub task: Verb,
-    /// Where.
+    /// The node on which it is pending.
     pub node: NodeIdx,
 }
 
-/// What never changes about a resource once it is made; all decisions on one configuration share it.
+/// The immutable part of a resource, shared by all scheduler runs on one configuration.
 #[derive(Debug)]
 pub struct Definition {
     /// Id, with the instance number (`rsc:0`).
@@ -209,36 +212,37 @@ pub struct Definition {
     pub xml_id: RscId,
     /// Agent of a primitive.
     pub agent: Agent,
-    /// The element in effect: templates expanded (rules/input §10).
+    /// The effective element, with templates expanded (rules/input §10).
     pub element: Element,
     /// Configured operations in document order (rules/input §16.1).
     pub ops: Arc<[OpConfig]>,
     /// Instance number in a clone.
     pub instance: Option<u32>,
-    /// What it was made from: evaluated again for descendants and for further instances.
+    /// The parsed source, re-evaluated for descendants and further instances.
     pub(super) spec: Arc<Spec>,
-    /// Parameters, where they do not depend on the node.
+    /// Cached parameters, if they do not depend on the node.
     pub(super) plain_params: OnceLock<Arc<NvTable>>,
 }
 
-/// One resource of any kind (rules/input §9.2); what its definition says can be asked of it.
+/// A resource of any kind (rules/input §9.2). Dereferences to its definition.
 #[derive(Debug, Clone)]
 pub struct Rsc {
-    /// What never changes about it.
+    /// The immutable part of the resource.
     pub definition: Arc<Definition>,
-    /// Last name under which history was matched, where it differs (rules/input §20.1).
+    /// The last name under which its history was matched, if that differs from its id
+    /// (rules/input §20.1).
     pub history_id: Option<RscId>,
-    /// Group, clone or bundle that it is in.
+    /// The enclosing group, clone or bundle.
     pub parent: Option<RscIdx>,
     /// Members, instances, or the parts of a bundle (rules/placement §2.2).
     pub children: Vec<RscIdx>,
-    /// What it is.
+    /// The kind of resource, with its specific settings.
     pub kind: Kind,
-    /// Meta-attributes in effect (rules/input §11).
+    /// Effective meta-attributes (rules/input §11).
     pub meta: NvTable,
-    /// What it takes from a node (rules/input §9.1).
+    /// The node capacity that it consumes (rules/input §9.1).
     pub utilization: NvTable,
-    /// Marks.
+    /// State and configuration flags.
     pub flags: Flags,
     /// `priority`.
     pub priority: Score,
@@ -254,29 +258,31 @@ pub struct Rsc {
     pub multiple_active: MultipleActive,
     /// `requires`.
     pub requires: Requires,
-    /// Role asked for by `target-role`, if that is a request (rules/input §9.6).
+    /// The role requested by `target-role`, if any (rules/input §9.6).
     pub target_role: Option<Role>,
     /// Current role (rules/input §22).
     pub role: Role,
-    /// Next role as far as known; Unknown = to be decided (rules/input §9.6, §22, §23).
+    /// The next role as far as known; Unknown means undecided (rules/input §9.6, §22, §23).
     pub next_role: Role,
     /// Nodes where it is active, in order of discovery (rules/input §26).
     pub active: Vec<NodeIdx>,
-    /// A(r) (rules/placement §2.3) with what configuration and history put there.
+    /// The allowed-node table A(r) (rules/placement §2.3), with the scores from configuration and
+    /// history.
     pub allowed: NodeTable,
-    /// Resource that it runs in (rules/input §14.3).
+    /// The container resource that it runs in (rules/input §14.3).
     pub launcher: Option<RscIdx>,
     /// Resources that run in it.
     pub launched: Vec<RscIdx>,
-    /// An action under way according to history.
+    /// A pending action recorded in the history.
     pub pending: Option<Pending>,
-    /// Source of a migration caught half-way (rules/input §24).
+    /// Source node of a partial migration (rules/input §24).
     pub partial_source: Option<NodeIdx>,
-    /// Target of a migration caught half-way.
+    /// Target node of a partial migration.
     pub partial_target: Option<NodeIdx>,
-    /// Sources that still need a stop after a migration (rules/input §24).
+    /// Source nodes that still need a stop after a migration (rules/input §24).
     pub dangling_sources: Vec<NodeIdx>,
-    /// Shutdown lock: node and since when (rules/input §29), before the criteria of rules/placement §6.1.
+    /// Shutdown lock node and time (rules/input §29), before the criteria of rules/placement §6.1
+    /// are applied.
     pub lock: Option<(NodeIdx, i64)>,
 }
 
@@ -289,13 +295,13 @@ impl Deref for Rsc {
 }
 
 impl Rsc {
-    /// Whether it has an agent.
+    /// Whether the resource is a primitive.
     #[must_use]
     pub fn is_primitive(&self) -> bool {
         matches!(self.kind, Kind::Primitive)
     }
 
-    /// Group details.
+    /// Returns the group settings, if this is a group.
     #[must_use]
     pub fn group(&self) -> Option<&Group> {
         if let Kind::Group(group) = &self.kind {
@@ -305,7 +311,7 @@ impl Rsc {
         }
     }
 
-    /// Clone details.
+    /// Returns the clone settings, if this is a clone.
     #[must_use]
     pub fn clone_facts(&self) -> Option<&Clone> {
         if let Kind::Clone(clone) = &self.kind {
@@ -315,7 +321,7 @@ impl Rsc {
         }
     }
 
-    /// Bundle details.
+    /// Returns the bundle settings, if this is a bundle.
     #[must_use]
     pub fn bundle(&self) -> Option<&Bundle> {
         if let Kind::Bundle(bundle) = &self.kind {
@@ -331,13 +337,14 @@ impl Rsc {
         self.requires >= Requires::Fencing
     }
 
-    /// Whether it needs quorum, and no more.
+    /// Whether it requires only quorum.
     #[must_use]
     pub fn needs_quorum(&self) -> bool {
         self.requires == Requires::Quorum
     }
 
-    /// Id as shown: with the instance number only where that has a meaning (rules/input §13.3).
+    /// Returns the id for display, with the instance number only if instances are unique
+    /// (rules/input §13.3).
     #[must_use]
     pub fn printable_id(&self) -> &RscId {
         if self.flags.unique {
@@ -385,14 +392,14 @@ impl super::Facts {
         false
     }
 
-    /// The bundle that the resource is part of (itself excluded).
+    /// Returns the bundle that contains the resource; `None` for the bundle itself.
     #[must_use]
     pub fn bundle_of(&self, rsc: RscIdx) -> Option<RscIdx> {
         let root = self.root_of(rsc);
         (root != rsc && matches!(self.rscs[root].kind, Kind::Bundle(_))).then_some(root)
     }
 
-    /// The resource itself and everything below, depth first, children in order.
+    /// Returns the resource and all its descendants, depth first, with children in order.
     #[must_use]
     pub fn descend(&self, rsc: RscIdx) -> Vec<RscIdx> {
         let mut out = Vec::new();
@@ -404,7 +411,7 @@ impl super::Facts {
         out
     }
 
-    /// The primitives at or below, depth first.
+    /// Returns the primitives in the resource's subtree, depth first.
     #[must_use]
     pub fn leaves(&self, rsc: RscIdx) -> Vec<RscIdx> {
         let mut all = self.descend(rsc);
@@ -412,7 +419,8 @@ impl super::Facts {
         all
     }
 
-    /// What is found first when looking at the primitives at or below, depth first.
+    /// Returns the first result of `look` over the primitives in the resource's subtree, depth
+    /// first.
     pub fn find_leaf<T>(
         &self,
         rsc: RscIdx,
@@ -426,7 +434,8 @@ impl super::Facts {
         children.find_map(|child| self.find_leaf(*child, look))
     }
 
-    /// The one active node to use when a single one is wanted: *current(r)* (rules/input §26, rules/placement §2.2).
+    /// Returns the active node to use when a single one is needed: *current(r)* (rules/input §26,
+    /// rules/placement §2.2).
     #[must_use]
     pub fn current_node(&self, rsc: RscIdx) -> Option<NodeIdx> {
         let it = &self.rscs[rsc];

@@ -1,4 +1,5 @@
-//! Rules: does this part of the configuration count, here and now? (rules/input §5)
+//! Rule evaluation: whether a part of the configuration applies in a given context and at a given
+//! time (rules/input §5).
 
 use std::cmp::Ordering;
 
@@ -8,27 +9,27 @@ use crate::policy::nvtable::NvTable;
 use crate::terms::{Comparison, DateTime, Duration, span, text};
 use crate::xml::Element;
 
-/// What a rule may look at; what is absent can't match.
+/// The context of a rule evaluation. Expressions on an absent field do not match.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RuleInput<'a> {
     /// The effective time.
     pub(crate) now: DateTime,
-    /// Attributes of the node in question.
+    /// Attributes of the node being evaluated.
     pub(crate) node: Option<&'a NvTable>,
-    /// Agent of the resource in question.
+    /// Agent of the resource being evaluated.
     pub(crate) agent: Option<&'a Agent>,
-    /// Name and interval of the operation in question.
+    /// Name and interval of the operation being evaluated.
     pub(crate) op: Option<(&'a str, u64)>,
-    /// Parameters of the resource in question.
+    /// Parameters of the resource being evaluated.
     pub(crate) params: Option<&'a NvTable>,
-    /// Meta-attributes of the resource in question.
+    /// Meta-attributes of the resource being evaluated.
     pub(crate) meta: Option<&'a NvTable>,
     /// Submatches of the resource pattern, the whole match first.
     pub(crate) submatches: Option<&'a [String]>,
 }
 
 impl RuleInput<'_> {
-    /// A look at the clock alone.
+    /// Creates a context that has only the time.
     pub(crate) fn at(now: DateTime) -> Self {
         Self {
             now,
@@ -42,7 +43,7 @@ impl RuleInput<'_> {
     }
 }
 
-/// Whether the rule passes. // rules/input §5.1
+/// Whether the rule is satisfied. // rules/input §5.1
 pub(crate) fn passes(
     rule: &Element,
     input: &RuleInput<'_>,
@@ -172,7 +173,7 @@ fn expression(condition: &Element, input: &RuleInput<'_>) -> bool {
         .unwrap_or(false)
 }
 
-/// As what two values are compared.
+/// The type used to compare two values.
 #[derive(Clone, Copy)]
 enum Type {
     Text,
@@ -201,7 +202,7 @@ fn compare(actual: Option<&str>, reference: Option<&str>, kind: Type) -> Orderin
     }
 }
 
-/// A floating point number at the start of the text, anything behind it ignored.
+/// Parses a floating-point number at the start of the text, ignoring the rest.
 fn number(text: &str) -> Option<f64> {
     let text = text.trim_start();
     let bytes = text.as_bytes();
@@ -263,18 +264,18 @@ fn op_expression(condition: &Element, input: &RuleInput<'_>) -> bool {
     name == op && same_interval
 }
 
-/// What the clock says about one `date_expression`.
+/// The result of evaluating a `date_expression`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DateVerdict {
-    /// Its time has not come.
+    /// The expression is not yet in effect.
     NotYet,
-    /// Its time is over.
+    /// The expression has expired.
     Expired,
-    /// Now is between its limits.
+    /// The current time is within its range.
     InEffect,
-    /// Now is one of the times that its `date_spec` describes.
+    /// The current time matches its `date_spec`.
     Satisfied,
-    /// What stands there can't be understood, so it never passes.
+    /// The expression is invalid and never passes.
     Unreadable,
 }
 
@@ -294,11 +295,11 @@ fn date_expression(condition: &Element, input: &RuleInput<'_>, recheck: &Recheck
     verdict.passes()
 }
 
-/// What the clock says about a `date_expression`, and when that changes by the passing of time if it is known.
+/// Evaluates a `date_expression`. Also returns the time at which the result changes, if known.
 /// // rules/input §5.5
 pub fn judge_date(condition: &Element, now: DateTime) -> (DateVerdict, Option<i64>) {
     use DateVerdict::{Expired, InEffect, NotYet, Unreadable};
-    // A date that is there but can't be read never passes.
+    // An expression with an unparsable date never passes.
     let read = |name: &str| -> Result<Option<DateTime>, ()> {
         condition
             .get(name)
@@ -359,7 +360,8 @@ fn duration_of(element: &Element) -> Duration {
     }
 }
 
-/// The first field that does not fit decides whether the time is to come or over. // rules/input §5.6
+/// Evaluates a `date_spec`. The first field that does not match determines whether it is not yet in
+/// effect or expired. // rules/input §5.6
 fn date_spec(spec: &Element, now: DateTime) -> DateVerdict {
     let fields = now.fields();
     let all = [
@@ -388,7 +390,8 @@ fn date_spec(spec: &Element, now: DateTime) -> DateVerdict {
     DateVerdict::Satisfied
 }
 
-/// Where a value lies with regard to `X-Y`, `X-`, `-Y` or `Z`: before, inside or behind. Nothing when that is no range.
+/// Compares a value with a range `X-Y`, `X-`, `-Y` or `Z`: below, inside or above. Returns `None`
+/// for an invalid range.
 fn against_range(range: &str, value: i64) -> Option<Ordering> {
     let number = |text: &str| -> Option<i64> {
         (!text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())).then(|| text.parse().ok())?

@@ -1,5 +1,5 @@
-//! A resource element read once: templates expanded, attribute sets in order, operations listed.
-//! Instances of a clone are all made from the same one.
+//! A resource element parsed once, with templates expanded, attribute sets sorted and operations
+//! listed. All instances of a clone are created from the same one.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::policy::nvtable::{NvTable, Str};
 use crate::terms::{Role, span, text};
 use crate::xml::Element;
 
-/// What an element is, by its tag.
+/// The kind of a resource element, from its tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tag {
     Primitive,
@@ -20,7 +20,7 @@ pub(crate) enum Tag {
     Bundle,
 }
 
-/// A resource element, read.
+/// A parsed resource element.
 #[derive(Debug)]
 pub(crate) struct Spec {
     pub(crate) tag: Tag,
@@ -35,11 +35,11 @@ pub(crate) struct Spec {
     pub(crate) attributes: NvTable,
     /// Members of a group, or the one child of a clone.
     pub(crate) children: Vec<Arc<Spec>>,
-    /// What operations come to, where that is the same whenever and for whomever it is asked.
+    /// Cache of the operation tables that are the same for all times and instances.
     pub(super) tables: OpTables,
 }
 
-/// Why an element is no resource.
+/// Error message for an invalid resource element.
 pub(crate) type Invalid = String;
 
 /// Reads a resource element. // rules/input §9.1, §10
@@ -204,7 +204,7 @@ fn expand_template(
         .or_default()
         .push(id.into());
     let mut out = Element::new("primitive");
-    // What is said of a template is not said of what is made from it.
+    // A primitive does not inherit its template's description.
     for (name, value) in template.attrs().filter(|(name, _)| *name != "description") {
         out = out.with(name, value);
     }

@@ -1,4 +1,4 @@
-//! CIB fragments in, tables of what is true out.
+//! Tests that read CIB fragments and compare a text table of the resulting facts.
 
 use std::fmt::Write;
 
@@ -9,7 +9,7 @@ use crate::xml::{self, Limits};
 
 const NOW_S: i64 = 1_700_000_000;
 
-/// A CIB of these sections, with two online nodes unless `status` says otherwise.
+/// Builds a CIB with these options and resources, and two online nodes with the given histories.
 fn cib(options: &[(&str, &str)], resources: &str, histories: [&str; 2]) -> String {
     let mut pairs = String::new();
     for (name, value) in options {
@@ -40,7 +40,7 @@ fn facts_of(text: &str) -> Facts {
     read(&cib, &Input::at(NOW_S))
 }
 
-/// One line per primitive: role, active nodes, marks, scores.
+/// Formats one line per primitive: role, active nodes, flags and scores.
 fn table(facts: &Facts) -> String {
     let mut out = String::new();
     for &top in &facts.top {
@@ -100,7 +100,7 @@ fn entry(id: &str, ops: &[String]) -> String {
 }
 
 #[test]
-fn a_start_makes_active_and_a_stop_makes_stopped() {
+fn start_marks_active_and_stop_marks_stopped() {
     let started = entry("db", &[op("start", 0, 3, 0, 0)]);
     let stopped = entry("db", &[op("start", 0, 3, 0, 0), op("stop", 0, 4, 0, 0)]);
     let facts = facts_of(&cib(&[], DB, [&started, &stopped]));
@@ -108,7 +108,7 @@ fn a_start_makes_active_and_a_stop_makes_stopped() {
 }
 
 #[test]
-fn a_failed_monitor_asks_for_a_stop_and_a_failed_stop_for_fencing() {
+fn failed_monitor_requires_stop_and_failed_stop_requires_fencing() {
     let monitored = entry(
         "db",
         &[op("start", 0, 3, 0, 0), op("monitor", 10_000, 4, 7, 0)],
@@ -132,7 +132,7 @@ fn a_failed_monitor_asks_for_a_stop_and_a_failed_stop_for_fencing() {
 }
 
 #[test]
-fn what_has_ended_without_a_number_is_older_than_what_has_one() {
+fn completed_op_without_call_id_sorts_before_ops_with_one() {
     let watched = op("monitor", 10_000, 9, 0, 0).replace(r#"call-id="9""#, "");
     let stopped = entry("db", &[watched, op("stop", 0, 4, 0, 0)]);
     let facts = facts_of(&cib(&[], DB, [&stopped, ""]));
@@ -140,7 +140,7 @@ fn what_has_ended_without_a_number_is_older_than_what_has_one() {
 }
 
 #[test]
-fn an_instance_goes_by_the_name_under_which_it_is_active() {
+fn instance_uses_the_history_name_under_which_it_is_active() {
     let clone = format!(r#"<clone id="c">{DB}</clone>"#);
     let stopped = entry("db", &[op("stop", 0, 4, 0, 0)]);
     let started = entry("db:0", &[op("start", 0, 3, 0, 0)]);
@@ -150,7 +150,7 @@ fn an_instance_goes_by_the_name_under_which_it_is_active() {
 }
 
 #[test]
-fn what_is_not_managed_stays_where_it_is() {
+fn unmanaged_resource_stays_on_its_node() {
     let started = entry("db", &[op("start", 0, 3, 0, 0)]);
     let facts = facts_of(&cib(&[("maintenance-mode", "true")], DB, [&started, ""]));
     assert_eq!(
@@ -194,7 +194,7 @@ fn the_last_block_wins_and_inside_a_block_the_first_pair() {
 }
 
 #[test]
-fn a_template_lends_its_operations_unless_they_are_overridden() {
+fn primitive_inherits_template_operations_unless_overridden() {
     let resources = r#"<template id="t" class="ocf" provider="systole" type="Dummy"><operations>
             <op id="t1" name="monitor" interval="10s"/><op id="t2" name="start" interval="0" timeout="7s"/>
         </operations></template>
@@ -246,10 +246,10 @@ fn failures_count_until_they_expire() {
 }
 
 #[test]
-fn a_count_that_will_be_cleared_says_when() {
+fn pending_fail_count_expiry_sets_recheck_time() {
     let db = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><meta_attributes id="m">
         <nvpair id="m1" name="failure-timeout" value="50s"/></meta_attributes></primitive>"#;
-    // A probe has failed after what was counted, which alone is too old by now.
+    // A probe failed after the counted failure, which by itself has already expired.
     let history = format!(
         r#"<lrm_resource id="db" class="ocf" provider="systole" type="Dummy"><lrm_rsc_op id="db_last_failure_0"
         operation="monitor" operation_key="db_monitor_0" call-id="7" rc-code="0" op-status="0" interval="0"
@@ -274,12 +274,12 @@ fn a_count_that_will_be_cleared_says_when() {
     let cib = xml::parse(text.replacen("<lrm ", &counted, 1), &Limits::default());
     let later = read(&cib.expect("well-formed"), &Input::at(at_s));
     assert!(cleared(&later));
-    // Nothing is counted, and nothing will change.
+    // Without a fail count, no recheck is needed.
     assert_eq!(facts_of(&text).recheck_by(), None);
 }
 
 #[test]
-fn a_bundle_is_containers_addresses_connections_and_instances() {
+fn bundle_expands_to_containers_addresses_connections_and_instances() {
     let bundle = format!(
         r#"<bundle id="b"><docker image="i" replicas="2"/><network ip-range-start="10.0.0.253" control-port="3200"/>{DB}</bundle>"#
     );
@@ -317,7 +317,7 @@ fn a_bundle_is_containers_addresses_connections_and_instances() {
 }
 
 #[test]
-fn a_lost_node_is_unclean_and_a_node_never_seen_too() {
+fn lost_and_unseen_nodes_are_unclean() {
     let text = cib(&[], DB, ["", ""]).replacen(
         r#"in_ccm="true" crmd="online""#,
         r#"in_ccm="false" crmd="offline""#,
@@ -348,7 +348,7 @@ fn a_lost_node_is_unclean_and_a_node_never_seen_too() {
 }
 
 #[test]
-fn rules_see_the_time_and_say_when_to_look_again() {
+fn date_rules_use_the_current_time_and_set_recheck_time() {
     let db = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy">
         <meta_attributes id="m"><rule id="r" boolean-op="and"><date_expression id="d" operation="in_range"
             start="2023-11-14 22:00:00Z" end="2023-11-14 23:00:00Z"/></rule>
@@ -362,7 +362,8 @@ fn rules_see_the_time_and_say_when_to_look_again() {
     assert_eq!(facts.counts.disabled, 1);
 }
 
-/// A configuration that is read anew each time, since a rule in it looks at the time, so that only definitions are kept.
+/// Builds a configuration with a date rule, so that it is re-read on every run and only definitions
+/// are cached.
 fn with_a_rule(op_defaults: &str, resources: &str) -> crate::xml::Element {
     let rule = r#"<rule id="r" score="0"><date_expression id="d" operation="gt" start="2000-01-01"/></rule>"#;
     let text = cib(&[], resources, [""; 2])
@@ -377,7 +378,7 @@ fn with_a_rule(op_defaults: &str, resources: &str) -> crate::xml::Element {
 }
 
 #[test]
-fn a_member_that_is_left_out_is_warned_of_each_time() {
+fn invalid_group_member_causes_a_warning_on_every_run() {
     let group = r#"<group id="g"><primitive id="a" class="ocf" provider="systole" type="Dummy"/>
         <primitive id="b" class="ocf" provider="systole"/></group>"#;
     let cib = with_a_rule("", group);
@@ -394,7 +395,7 @@ fn a_member_that_is_left_out_is_warned_of_each_time() {
 }
 
 #[test]
-fn defaults_that_refer_to_what_changed_are_read_again() {
+fn defaults_are_reread_when_a_referenced_set_changes() {
     let defaults = r#"<op_defaults><meta_attributes id-ref="shared"/></op_defaults>"#;
     let plain = r#"<primitive id="b" class="ocf" provider="systole" type="Dummy"/>"#;
     let lender = r#"<primitive id="a" class="ocf" provider="systole" type="Dummy"><meta_attributes id="shared">
@@ -418,7 +419,7 @@ fn defaults_that_refer_to_what_changed_are_read_again() {
 }
 
 #[test]
-fn a_name_stands_for_one_resource() {
+fn duplicate_resource_ids_are_rejected() {
     let guest = |id: &str| {
         format!(
             r#"<primitive id="{id}" class="ocf" provider="systole" type="Dummy"><meta_attributes id="{id}-m">
@@ -451,7 +452,7 @@ fn a_name_stands_for_one_resource() {
 }
 
 #[test]
-fn a_monitor_after_the_start_is_newer_whatever_node_the_two_name() {
+fn monitor_after_start_is_newer_regardless_of_on_node() {
     let watched = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><operations>
         <op id="m" name="monitor" interval="10s"/></operations></primitive>"#;
     let rows = [op("start", 0, 1, 0, 0), op("monitor", 10_000, 2, 0, 0)];
@@ -471,7 +472,7 @@ fn a_monitor_after_the_start_is_newer_whatever_node_the_two_name() {
 }
 
 #[test]
-fn a_monitor_that_watches_for_absence_lifts_no_standby() {
+fn stopped_role_monitor_does_not_lift_standby() {
     let watched = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><operations>
         <op id="m1" name="monitor" interval="10s" on-fail="standby"/><op id="m2" name="monitor" interval="25s" role="Stopped"/>
         </operations></primitive>"#;
@@ -488,13 +489,13 @@ fn a_monitor_that_watches_for_absence_lifts_no_standby() {
     assert!(in_standby(&rows));
     rows.push(op("monitor", 25_000, 4, 7, 7));
     assert!(in_standby(&rows));
-    // A probe means that somebody forgot the failure.
+    // A probe means that the failure was cleaned up.
     rows.push(op("monitor", 0, 5, 7, 7));
     assert!(!in_standby(&rows));
 }
 
 #[test]
-fn a_bundle_that_is_left_out_leaves_its_nodes_to_the_first_of_that_name() {
+fn duplicate_bundle_leaves_nodes_linked_to_the_first_bundle() {
     let bundle = |id: &str, inner: &str| {
         format!(
             r#"<bundle id="{id}"><podman image="i" replicas="1"/><network control-port="9999"/>
@@ -519,7 +520,7 @@ fn a_bundle_that_is_left_out_leaves_its_nodes_to_the_first_of_that_name() {
 }
 
 #[test]
-fn a_mistyped_number_of_instances_does_not_take_all_memory() {
+fn excessive_instance_count_is_capped() {
     let primitive =
         |id: &str| format!(r#"<primitive id="{id}" class="ocf" provider="x" type="D"/>"#);
     let resources = format!(
@@ -551,7 +552,8 @@ fn a_mistyped_number_of_instances_does_not_take_all_memory() {
     );
 }
 
-/// The table that people are shown and what the policy does without a word are two places.
+/// The defaults shown to users and those built into the policy engine are defined separately and
+/// must agree.
 #[test]
 fn an_option_set_to_its_default_changes_nothing() {
     let options = crate::cib::config::options::OPTIONS.iter();

@@ -1,4 +1,5 @@
-//! Making a resource of any kind from what was read: meta-attributes, marks, children, default location (rules/input §9).
+//! Creates a resource of any kind from its parsed element: meta-attributes, flags, children and
+//! default location (rules/input §9).
 
 use std::sync::{Arc, OnceLock};
 
@@ -14,7 +15,7 @@ use crate::policy::nvtable::NvTable;
 use crate::policy::report::{Cause, Contribution};
 use crate::terms::{Role, RscId, Score, Standard, span, text};
 
-/// Makes the resource and everything below it. // rules/input §9.1
+/// Creates the resource and all its descendants. // rules/input §9.1
 pub(super) fn resource(
     facts: &mut Facts,
     spec: &Arc<Spec>,
@@ -106,7 +107,7 @@ fn blank(
     }
 }
 
-/// Marks and values from the meta table. // rules/input §9.3
+/// Sets the resource's flags and values from its meta table. // rules/input §9.3
 fn fill(facts: &mut Facts, at: RscIdx) {
     let maintenance_mode = facts.options.maintenance_mode;
     let top = facts.top_of(at);
@@ -201,7 +202,8 @@ fn fill(facts: &mut Facts, at: RscIdx) {
     }
 }
 
-/// A request, if it is one. // rules/input §9.6
+/// Parses `target-role`. Returns a role only if the value restricts the resource.
+/// // rules/input §9.6
 pub(super) fn target_role(text: Option<&str>, promotable: bool) -> Option<Role> {
     match text.and_then(Role::parse)? {
         Role::Stopped => Some(Role::Stopped),
@@ -240,7 +242,7 @@ fn group(facts: &mut Facts, at: RscIdx, spec: &Spec, instance: Option<u32>) -> R
     Ok(())
 }
 
-// What agents can do limits what clones can be. // rules/input §1.9, §13.2
+// The agent's standard limits which kinds of clone are possible. // rules/input §1.9, §13.2
 fn check_standard(facts: &mut Facts, at: RscIdx) -> Result<(), Invalid> {
     let top = facts.top_of(at);
     if facts.rscs[top].spec.tag != Tag::Clone {
@@ -261,17 +263,17 @@ fn check_standard(facts: &mut Facts, at: RscIdx) -> Result<(), Invalid> {
     if facts.rscs[top].flags.unique {
         clone::force_anonymous(facts, top, at);
     } else {
-        // Quirk: its neighbours in a cloned group stay as they say, from the second instance on.
-        // Case: force-anon-clone-max.
+        // Quirk: from the second instance on, the other members of a cloned group keep their own
+        // setting. Case: force-anon-clone-max.
         facts.rscs[at].flags.unique = false;
     }
     Ok(())
 }
 
-/// Where it may run if nothing else is said. // rules/input §9.4
+/// Sets the resource's default allowed nodes. // rules/input §9.4
 fn default_location(facts: &mut Facts, at: RscIdx) {
     if facts.options.symmetric_cluster {
-        // Children got theirs when they were made, and adding 0 again changes nothing.
+        // Children got their entries when they were created, and adding 0 again changes nothing.
         if facts.rscs[at].flags.exclusive_discovery {
             return;
         }
@@ -316,7 +318,7 @@ impl Facts {
         }
     }
 
-    /// The same for every node of the node list.
+    /// Adds a location score for every node in the node list.
     pub(super) fn add_location_everywhere(&mut self, rsc: RscIdx, score: Score, cause: &Cause) {
         for node in self.node_order.clone() {
             self.add_location(rsc, node, score, Some(cause));
@@ -342,7 +344,7 @@ impl Facts {
         }
     }
 
-    /// Makes a resource findable, with everything below it.
+    /// Registers a resource and its descendants for lookup by id.
     pub(super) fn register(&mut self, rsc: RscIdx) {
         for at in self.descend(rsc) {
             let id = crate::policy::nvtable::Str::from(self.rscs[at].id.as_str());

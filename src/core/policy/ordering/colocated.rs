@@ -1,4 +1,5 @@
-//! What has to be with a resource that can't start, can't start either. rules/actions §14.9
+//! Blocks resources that have a mandatory colocation with a resource that cannot start.
+//! rules/actions §14.9
 
 use std::sync::Arc;
 
@@ -10,7 +11,8 @@ use super::settle::Settle;
 use crate::terms::{Role, Score};
 
 impl Settle<'_> {
-    /// Blocks the start or promotion of whatever must be with the resource of `action`.
+    /// Blocks the start or promotion of mandatory colocation dependents of the resource of
+    /// `action`.
     pub(super) fn block_colocated(&mut self, action: ActIdx) {
         let blocked = self.plan.get(action);
         let task = blocked.task;
@@ -50,8 +52,10 @@ impl Settle<'_> {
         }
     }
 
-    /// Nothing may wait for what is never done. An own rule: else a monitor of something that can't start would stay in the
-    /// graph, as only what is blocked is looked at once more, and not what comes after. Done last, it takes nobody's reason away.
+    /// Propagates colocation blocks to dependent actions, so that nothing waits for an action that
+    /// never runs. Our own rule: otherwise the monitor of a resource that cannot start would stay
+    /// in the graph, because only the blocked action is reprocessed, not its successors. Runs last
+    /// so that it does not displace other reasons.
     pub(super) fn behind_the_blocked(&mut self) {
         let mut next = 0;
         while let Some(action) = self.parted.get(next).copied() {

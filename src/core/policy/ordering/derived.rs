@@ -1,11 +1,12 @@
-//! A collective's action has no life of its own: what it may be follows from the like actions of what is inside.
-//! Looking also writes back, but only ever clears. rules/actions §9.7, §14.3
+//! The flags of a collective's action are derived from the corresponding actions of its members.
+//! Deriving them also updates the action, but only ever clears flags. rules/actions §9.7, §14.3
 
 use super::super::actions::plan::{ActIdx, Flags, Key, Plan, Task};
 use super::super::facts::{Facts, Kind};
 use super::super::{NodeIdx, RscIdx};
 
-/// An action's flags as an ordering sees them whose other side is on `other`. rules/actions §14.3
+/// Returns an action's flags as seen by an ordering whose other side is on node `other`.
+/// rules/actions §14.3
 pub(super) fn seen(
     plan: &mut Plan,
     facts: &Facts,
@@ -32,7 +33,8 @@ pub(super) fn seen(
     }
 }
 
-/// An action's flags, derived from members if it is a collective's; limited to `node` if given.
+/// Returns an action's flags, derived from the members for a collective, and limited to `node` if
+/// given.
 pub(in super::super) fn of(
     plan: &mut Plan,
     facts: &Facts,
@@ -111,7 +113,8 @@ fn instances(
     result
 }
 
-/// What the instances do when their collective does `action`. rules/actions §9.7.1
+/// Returns the instances' task that corresponds to their collective's `action`.
+/// rules/actions §9.7.1
 pub(super) fn instance_task(plan: &Plan, facts: &Facts, rsc: RscIdx, action: ActIdx) -> Task {
     let mut task = plan.get(action).task;
     if (task == Task::NOTIFY || task == Task::NOTIFIED)
@@ -127,8 +130,8 @@ pub(super) fn instance_task(plan: &Plan, facts: &Facts, rsc: RscIdx, action: Act
     }
 }
 
-/// One after the other, who does it: a clone's instances; of a bundle its containers, or the bundled instances for what only
-/// they do.
+/// Returns the resource at position `at` among those that perform the task: a clone's instances, or
+/// a bundle's containers (its bundled instances for tasks that only they perform).
 fn doer(plan: &Plan, facts: &Facts, rsc: RscIdx, task: Task, at: usize) -> Option<RscIdx> {
     let child = |of: RscIdx| plan.now.rscs[of].children.get(at).copied();
     match &facts.rscs[rsc].kind {

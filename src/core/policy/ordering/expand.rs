@@ -1,4 +1,4 @@
-//! Orderings between resources become relations between the actions that exist. rules/actions §13
+//! Expands orderings between resources into relations between existing actions. rules/actions §13
 
 use super::super::RscIdx;
 use super::super::actions::plan::{ActIdx, Flags, Key, Kinds, Order, Plan, Side, Task};
@@ -6,7 +6,8 @@ use super::super::actions::request;
 use super::super::facts::Facts;
 use crate::terms::Role;
 
-/// All orderings, in order of creation: one may create an action that a later one finds.
+/// Expands all orderings in creation order, since one may create an action that a later one
+/// matches.
 pub(super) fn expand(plan: &mut Plan, facts: &Facts) {
     let orders = std::mem::take(&mut plan.orders);
     for order in &orders {
@@ -61,7 +62,7 @@ fn one(plan: &mut Plan, facts: &Facts, order: &Order) {
     }
 }
 
-/// The action comes before what the ordering has on its other side.
+/// Orders `first` before the actions on the ordering's `then` side.
 fn before(plan: &mut Plan, first: ActIdx, then: Completed, order: &Order) {
     match (then.rsc, then.action) {
         (Some(rsc), _) => attach(plan, first, rsc, then, order),
@@ -72,7 +73,8 @@ fn before(plan: &mut Plan, first: ActIdx, then: Completed, order: &Order) {
     }
 }
 
-/// A stop of what is stopped, a demote of what is unpromoted: nothing has to come first.
+/// Whether the task is unnecessary (stopping a stopped resource, demoting an unpromoted one), so
+/// that no `first` action is needed.
 fn already_so(plan: &Plan, facts: &Facts, rsc: RscIdx, task: Task) -> bool {
     match task {
         Task::STOP => plan.now.state(facts, rsc, false) == Role::Stopped,
@@ -81,7 +83,7 @@ fn already_so(plan: &Plan, facts: &Facts, rsc: RscIdx, task: Task) -> bool {
     }
 }
 
-/// rules/actions §13.3
+/// Relates `first` to the matching actions of the `then` resource. rules/actions §13.3
 fn attach(plan: &mut Plan, first: ActIdx, rsc: RscIdx, then: Completed, order: &Order) {
     let mut kinds = order.kinds;
     let action = plan.get(first);

@@ -1,4 +1,5 @@
-//! Which instance of one collective goes with an instance of another: the one on the same node. rules/actions §9.7.2
+//! Matches an instance of one collective with the instance of another on the same node.
+//! rules/actions §9.7.2
 
 use super::super::RscIdx;
 use super::super::actions::plan::Plan;
@@ -7,7 +8,7 @@ use super::super::assign::{Placement, instance};
 use super::super::facts::{Facts, Kind};
 use crate::terms::Role;
 
-/// A clone's instances or a bundle's containers, in present order.
+/// Returns a clone's instances or a bundle's containers, in current order.
 pub(super) fn instances(plan: &Plan, facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> {
     match &facts.rscs[rsc].kind {
         Kind::Bundle(bundle) => bundle

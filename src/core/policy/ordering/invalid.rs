@@ -1,4 +1,4 @@
-//! Relations that can't hold in the end are disabled. rules/actions §15
+//! Disables relations that cannot be satisfied. rules/actions §15
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,8 @@ use super::super::emit::prune;
 use super::super::facts::Facts;
 use super::super::facts::options::PlacementStrategy;
 
-/// Guests against their own machine, and loops of utilization orderings.
+/// Disables orderings between a guest node's actions and its own container, and loops of
+/// utilization orderings.
 pub(super) fn disable(plan: &mut Plan, facts: &Facts) {
     let guests = facts.nodes.indexes().any(|node| facts.is_guest(node));
     if !guests && facts.options.placement_strategy == PlacementStrategy::Default {
@@ -31,7 +32,8 @@ pub(super) fn disable(plan: &mut Plan, facts: &Facts) {
     }
 }
 
-/// Something in a guest can't be ordered before something of the guest itself.
+/// Whether an action in a guest node is ordered before an action of that node's container, which is
+/// invalid.
 fn guest_against_host(
     plan: &Plan,
     facts: &Facts,
@@ -49,7 +51,8 @@ fn guest_against_host(
         && facts.host_container(node) == Some(host)
 }
 
-/// The other half of such an ordering: the guest would stop before what runs in it, and that could never stop.
+/// Whether this is the inverse of such an ordering: the container would stop before a resource
+/// inside it, which then could never stop.
 fn host_against_guest(
     plan: &Plan,
     facts: &Facts,
@@ -67,7 +70,7 @@ fn host_against_guest(
         && facts.host_container(node) == Some(host)
 }
 
-/// Does the input lead back to `start` through relations that would be printed?
+/// Whether the input leads back to `start` through relations that would be in the graph.
 fn loops(plan: &mut Plan, facts: &Facts, start: ActIdx, at: usize) -> bool {
     let mut seen = BTreeSet::new();
     let mut stack = vec![(start, at)];

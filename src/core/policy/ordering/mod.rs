@@ -1,7 +1,8 @@
-//! Ordering lets every relation have its effect: who must, may and can't be done follows from the others.
-//! Enters: `Facts`, `Constraints`, `Placement`, and the `Plan` with its actions and orderings.
-//! Leaves: the same `Plan`, settled.
-//! May touch: nothing; it is pure.
+//! Ordering propagation: applies every relation to determine which actions are required, optional
+//! or unrunnable.
+//! Inputs: `Facts`, `Constraints`, `Placement`, and the `Plan` with its actions and orderings.
+//! Outputs: the same `Plan`, with final action flags.
+//! Side effects: none (pure).
 
 mod colocated;
 pub(super) mod derived;
@@ -17,7 +18,8 @@ use super::assign::Placement;
 use super::facts::Facts;
 use settle::Settle;
 
-/// Orderings become relations, and relations act until nothing changes. rules/actions §13.4
+/// Expands orderings into relations and applies the relations until a fixed point is reached.
+/// rules/actions §13.4
 #[must_use]
 pub fn settle(facts: &Facts, place: &Placement, mut plan: Plan) -> Plan {
     expand::expand(&mut plan, facts);

@@ -1,4 +1,5 @@
-//! There is no barrier "all probed": each probe goes before what its result could contradict. rules/actions §7.2
+//! Probe orderings. There is no "all probed" barrier: each probe is ordered before the actions that
+//! its result could invalidate. rules/actions §7.2
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,8 @@ use super::super::assign::Placement;
 use super::super::facts::{Facts, Kind};
 use super::{expand, instance};
 
-/// All probe orderings, after orderings have become relations and before these have any effect.
+/// Adds all probe orderings. Runs after orderings are expanded into relations and before
+/// propagation.
 pub(super) fn order(plan: &mut Plan, facts: &Facts, place: &Placement) {
     let probed = |key: &Key| key.is(Task::MONITOR);
     if !plan.keys().any(probed) {
@@ -26,7 +28,8 @@ pub(super) fn order(plan: &mut Plan, facts: &Facts, place: &Placement) {
     before_what_follows_stops(plan, facts);
 }
 
-/// An unrunnable probe gates each instance's start, not only the collective's. rules/actions §7.2 (a) 1
+/// An unrunnable probe blocks each instance's start, not only the collective's. rules/actions §7.2
+/// (a) 1
 fn before_starts(plan: &mut Plan, facts: &Facts, leaf: RscIdx, probe: ActIdx) {
     if plan.get(probe).runnable() {
         return;
@@ -60,7 +63,8 @@ fn before_starts(plan: &mut Plan, facts: &Facts, leaf: RscIdx, probe: ActIdx) {
     }
 }
 
-/// A probe may lead to a restart of whatever depends on its resource: before their stops. rules/actions §7.2 (a) 2
+/// Orders a probe before the stops of its resource's dependents, since its result may cause them to
+/// restart. rules/actions §7.2 (a) 2
 fn before_restarts(plan: &mut Plan, facts: &Facts, place: &Placement, leaf: RscIdx, probe: ActIdx) {
     for at in (0..plan.get(probe).outs.len()).rev() {
         let (after, _) = plan.get(probe).outs[at];
@@ -76,7 +80,7 @@ fn before_restarts(plan: &mut Plan, facts: &Facts, place: &Placement, leaf: RscI
     }
 }
 
-/// Orders the probe before what undoes `after`, and says where to go on.
+/// Orders the probe before the inverse of `after`, and returns the actions to visit next.
 fn restart_of(
     plan: &mut Plan,
     facts: &Facts,
@@ -130,7 +134,8 @@ fn restart_of(
         .collect()
 }
 
-/// What waits for a stop waits for the probe that may find something to stop. rules/actions §7.2 (b)
+/// Orders actions that wait for a stop after the resource's probes too, since a probe may make that
+/// stop necessary. rules/actions §7.2 (b)
 fn before_what_follows_stops(plan: &mut Plan, facts: &Facts) {
     for at in 0..plan.orders.len() {
         let order = plan.orders[at];

@@ -1,7 +1,9 @@
-//! Repeats the effect of relations until nothing changes. The walk is recursive and its order shows in rare
-//! cases, so it is followed exactly: newest inputs first, a change at once to whoever is behind it. rules/actions §14.1
+//! Applies relations until a fixed point is reached. The traversal is recursive, and its order
+//! affects the result in rare cases, so the specified order is followed exactly: newest inputs
+//! first, with each change propagated to successors immediately. rules/actions §14.1
 //!
-//! A budget bounds it: contradictory orderings can't hang the cluster, they end in a warning.
+//! A step budget bounds the traversal, so contradictory orderings cause a warning instead of
+//! hanging the cluster.
 
 use super::super::actions::plan::{ActIdx, Flags, Key, Kinds, NotifyPhase, Origin, Plan, Task};
 use super::super::assign::Placement;
@@ -10,7 +12,7 @@ use super::super::{NodeIdx, RscIdx};
 use super::derived;
 use super::update::{Changed, is_notify};
 
-/// The walk: what it reads, and the plan that it changes.
+/// Traversal state: the inputs and the plan being updated.
 pub(in super::super) struct Settle<'a> {
     pub(super) facts: &'a Facts,
     pub(super) place: &'a Placement,
@@ -18,14 +20,14 @@ pub(in super::super) struct Settle<'a> {
     budget: u64,
     depth: u32,
     later: Vec<ActIdx>,
-    /// Blocked for the sake of a colocation.
+    /// Actions blocked because of a colocation.
     pub(super) parted: Vec<ActIdx>,
     /// The constraint whose relation is being applied.
     pub(super) through: Origin,
 }
 
-/// How deep the walk goes at once: chains beyond that (hundreds of resources long) are taken up again from the top,
-/// so that the stack stays small.
+/// Maximum recursion depth. Longer chains (hundreds of resources) are resumed from the top level to
+/// keep the stack small.
 const DEEPEST: u32 = 160;
 
 impl<'a> Settle<'a> {
@@ -43,12 +45,12 @@ impl<'a> Settle<'a> {
         }
     }
 
-    /// Did the walk end by itself?
+    /// Whether the traversal ran out of budget.
     pub(super) fn exhausted(&self) -> bool {
         self.budget == 0
     }
 
-    /// Walks from every action, newest first.
+    /// Processes every action, newest first.
     pub(super) fn all(&mut self) {
         for action in self.plan.newest_first() {
             self.process(action);
@@ -56,14 +58,14 @@ impl<'a> Settle<'a> {
         }
     }
 
-    /// Processes what was too deep for the walk.
+    /// Processes the actions deferred at the depth limit.
     pub(super) fn catch_up(&mut self) {
         while let Some(action) = self.later.pop() {
             self.process(action);
         }
     }
 
-    /// Applies all inputs of `then`, and passes on what changes.
+    /// Applies all inputs of `then` and propagates the changes.
     pub(super) fn process(&mut self, then: ActIdx) {
         if self.budget == 0 {
             return;
@@ -78,7 +80,7 @@ impl<'a> Settle<'a> {
         self.depth -= 1;
     }
 
-    /// rules/actions §14.1
+    /// Performs one propagation step for `then`. rules/actions §14.1
     fn step(&mut self, then: ActIdx) {
         let was = self.plan.get(then).flags;
         let counted = self.plan.get(then).min_before > 0;
@@ -140,7 +142,7 @@ impl<'a> Settle<'a> {
         }
     }
 
-    /// Processes everything behind `action`, newest relation first.
+    /// Processes all successors of `action`, newest relation first.
     pub(super) fn process_behind(&mut self, action: ActIdx) {
         for at in (0..self.plan.get(action).outs.len()).rev() {
             let (then, _) = self.plan.get(action).outs[at];
@@ -148,7 +150,7 @@ impl<'a> Settle<'a> {
         }
     }
 
-    /// Where an action is; a group's start is where the group's one node is.
+    /// Returns an action's node. For a group's start, that is the group's single assigned node.
     fn place_of(&self, action: ActIdx) -> Option<NodeIdx> {
         let action = self.plan.get(action);
         if let Some(rsc) = action.rsc
@@ -160,8 +162,10 @@ impl<'a> Settle<'a> {
         action.node
     }
 
-    /// Whether two resources have to do with each other from outside. An action without a resource, such as a gate for "one
-    /// or more", belongs to none: it waits for what is begun, as in 2.1.5. No recorded case tells. rules/actions §14.1 step 5
+    /// Whether the actions belong to different resources and the first is not an ancestor of the
+    /// second. False for an action without a resource, such as a "one or more" gate, which
+    /// therefore waits for a collective's action to begin, as in Pacemaker 2.1.5. No recorded case
+    /// covers this. rules/actions §14.1 step 5
     fn foreign(&self, first: ActIdx, then: ActIdx) -> bool {
         let (first, then) = (self.plan.get(first).rsc, self.plan.get(then).rsc);
         matches!((first, then), (Some(first), Some(then)) if first != then && !self.is_ancestor(first, then))
@@ -177,7 +181,8 @@ impl<'a> Settle<'a> {
         false
     }
 
-    /// Others wait for a collective's *completed* action. rules/actions §14.2
+    /// Maps a collective's action to its *completion* action, which is what other resources wait
+    /// for. rules/actions §14.2
     fn mapped(&self, first: ActIdx) -> ActIdx {
         let action = self.plan.get(first);
         let Some(rsc) = action.rsc else { return first };

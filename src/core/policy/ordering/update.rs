@@ -1,4 +1,5 @@
-//! One relation's effect on the two actions it joins, by the kind of resource it reaches. rules/actions §14.4 to §14.8
+//! Applies one relation to its two actions, depending on the kind of resource involved.
+//! rules/actions §14.4 to §14.8
 
 use std::sync::Arc;
 
@@ -26,7 +27,7 @@ impl Changed {
     }
 }
 
-/// What an update looks at: the flags of the first action as seen, and which of them count.
+/// Parameters of an update: the first action's effective flags, and which of them apply.
 #[derive(Clone, Copy)]
 struct Pull {
     flags: Flags,
@@ -185,7 +186,7 @@ impl Settle<'_> {
         if kinds.has(Kinds::THEN_SHOWS_FIRST) && then_seen.required() {
             self.plan.get_mut(first).flags.set(Flags::SHOW_ALWAYS);
         }
-        // A stop that may not be done blocks what would have to follow it.
+        // A blocked stop makes the actions ordered after it unrunnable.
         if kinds.any(Kinds::FIRST_PULLS | Kinds::THEN_PULLS | Kinds::RESTART_STOP)
             && let Some(rsc) = first_rsc
         {
@@ -213,7 +214,8 @@ impl Settle<'_> {
         }
     }
 
-    /// Clears a flag of `of` because of `why`, and says so if they belong to different resources.
+    /// Clears a flag of `of` because of `why`, and sets a reason if the two belong to different
+    /// resources.
     fn clear(&mut self, of: ActIdx, flag: Flags, why: ActIdx) {
         if !self.plan.get(of).flags.has(flag) {
             return;
@@ -237,7 +239,7 @@ impl Settle<'_> {
         self.plan.get_mut(of).reason = Some(Arc::from(text));
     }
 
-    /// rules/actions §14.5
+    /// Applies the basic update rules for one relation kind. rules/actions §14.5
     fn base(&mut self, first: ActIdx, then: ActIdx, pull: Pull) -> Changed {
         let (first_was, then_was) = (self.plan.get(first).flags, self.plan.get(then).flags);
         let counts = |flag: Flags| pull.filter.has(flag);
@@ -307,7 +309,7 @@ impl Settle<'_> {
         changed
     }
 
-    /// rules/actions §14.6: a start that has to be done, or can't be done, makes the resource stop first.
+    /// A required or unrunnable start makes the resource stop first. rules/actions §14.6
     fn restart(&mut self, stop: ActIdx, start: ActIdx) {
         let then = self.plan.get(start);
         let same = then.rsc == self.plan.get(stop).rsc;
@@ -327,7 +329,7 @@ impl Settle<'_> {
         }
     }
 
-    /// rules/actions §14.7
+    /// Applies an asymmetric ordering. rules/actions §14.7
     fn one_way(&mut self, first: ActIdx, then: ActIdx) {
         let action = self.plan.get(then);
         let Some(rsc) = action.rsc else { return };
@@ -369,7 +371,7 @@ impl Settle<'_> {
         changed
     }
 
-    /// rules/actions §14.8
+    /// Applies a relation to a clone or bundle and its instances. rules/actions §14.8
     fn collective(&mut self, first: ActIdx, then: ActIdx, pull: Pull) -> Changed {
         if self.interleaved(first, then) {
             return self.each_with_its_own(first, then, pull);
@@ -414,7 +416,8 @@ impl Settle<'_> {
         self.facts.interleave(decides)
     }
 
-    /// Interleaving: each instance follows the instance of the other collective that is on its own node.
+    /// Applies an interleaved ordering: each instance follows the other collective's instance on
+    /// the same node.
     fn each_with_its_own(&mut self, first: ActIdx, then: ActIdx, pull: Pull) -> Changed {
         let mut changed = Changed::default();
         let (Some(first_rsc), Some(then_rsc)) = (self.plan.get(first).rsc, self.plan.get(then).rsc)
@@ -491,7 +494,8 @@ impl Settle<'_> {
         changed
     }
 
-    /// Takes the node from something that may not run after all; its actions follow. rules/actions §3.6
+    /// Unassigns a resource that turns out to be unable to run, and updates its actions.
+    /// rules/actions §3.6
     fn unassign(&mut self, rsc: RscIdx) -> bool {
         let mut had = false;
         for leaf in self.plan.now.leaves(rsc) {
@@ -505,13 +509,13 @@ impl Settle<'_> {
     }
 }
 
-/// Does the key name a notification?
+/// Whether the key belongs to a notification.
 pub(super) fn is_notify(key: Key) -> bool {
     matches!(key, Key::Notify(..))
 }
 
 impl Plan {
-    /// What a resource that lost its node means for its existing actions. rules/actions §3.6
+    /// Updates the existing actions of a resource that lost its node. rules/actions §3.6
     pub(in super::super) fn after_drop(&mut self, rsc: RscIdx) {
         for at in 0..self.of(rsc).len() {
             let idx = self.of(rsc)[at];

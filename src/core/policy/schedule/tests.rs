@@ -1,4 +1,4 @@
-//! From a CIB as text to the summary as text.
+//! End-to-end scheduler tests: from CIB text to summary text.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,8 @@ use crate::policy::report::{Cause, Effect};
 use crate::terms::Verb;
 use crate::xml::read;
 
-/// A running cluster of three nodes; `resources` and `constraints` as XML, and where each primitive runs.
+/// Schedules a running three-node cluster. `resources` and `constraints` are XML; `running` gives
+/// each primitive's node.
 fn decide(
     options: &str,
     resources: &str,
@@ -68,7 +69,7 @@ fn primitive(id: &str) -> String {
     format!("<primitive id=\"{id}\" class=\"ocf\" provider=\"x\" type=\"D\"/>")
 }
 
-/// The summary with one blank between words, without what happens to the fence device.
+/// Returns the summary with normalised whitespace, without the fence device's start.
 fn lines(outcome: &Outcome) -> Vec<String> {
     let words = |line: String| line.split_whitespace().collect::<Vec<_>>().join(" ");
     let all = outcome.summary.iter().map(|line| words(line.text()));
@@ -77,13 +78,13 @@ fn lines(outcome: &Outcome) -> Vec<String> {
 }
 
 #[test]
-fn what_runs_where_it_should_is_left_alone() {
+fn correctly_placed_resource_needs_no_action() {
     let outcome = decide("", &primitive("db"), "", "", &[("db", "h2")]);
     assert_eq!(lines(&outcome), [""; 0]);
 }
 
 #[test]
-fn without_startup_probes_only_a_node_that_came_back_is_probed() {
+fn without_startup_probes_only_a_rejoined_node_is_probed() {
     let probed = |second: &str| {
         let text = format!(
             r#"<cib validate-with="pacemaker-4.0" have-quorum="1"><configuration><crm_config><cluster_property_set id="o">
@@ -109,7 +110,7 @@ fn without_startup_probes_only_a_node_that_came_back_is_probed() {
 }
 
 #[test]
-fn a_location_constraint_moves_and_is_named_as_the_cause() {
+fn location_constraint_causes_a_move_and_is_recorded_as_cause() {
     let prefer = "<rsc_location id=\"prefer\" rsc=\"db\" node=\"h3\" score=\"100\"/>";
     let outcome = decide("", &primitive("db"), prefer, "", &[("db", "h2")]);
     assert_eq!(lines(&outcome), ["Move db ( h2 -> h3 )"]);
@@ -140,7 +141,7 @@ fn a_lost_node_is_fenced_before_its_resource_starts_elsewhere() {
 }
 
 #[test]
-fn an_ordering_restarts_what_comes_after_and_is_named_as_the_cause() {
+fn ordering_restarts_the_dependent_and_is_recorded_as_cause() {
     let both = primitive("db") + &primitive("web");
     let rules = "<rsc_order id=\"db-first\" first=\"db\" then=\"web\"/><rsc_location id=\"go\" rsc=\"db\" node=\"h3\" score=\"INFINITY\"/>";
     let outcome = decide("", &both, rules, "", &[("db", "h1"), ("web", "h2")]);
@@ -162,7 +163,7 @@ fn an_ordering_restarts_what_comes_after_and_is_named_as_the_cause() {
 }
 
 #[test]
-fn a_gate_counts_what_of_a_group_is_begun() {
+fn one_or_more_gate_waits_for_the_group_start_to_begin() {
     let resources = format!(
         "<group id=\"g\">{}</group>{}",
         primitive("a"),
@@ -183,7 +184,7 @@ fn a_gate_counts_what_of_a_group_is_begun() {
 }
 
 #[test]
-fn orderings_in_a_circle_end() {
+fn scheduling_terminates_on_cyclic_orderings() {
     let both = primitive("a") + &primitive("b");
     let circle =
         "<rsc_order id=\"x\" first=\"a\" then=\"b\"/><rsc_order id=\"y\" first=\"b\" then=\"a\"/>";
@@ -192,7 +193,7 @@ fn orderings_in_a_circle_end() {
 }
 
 #[test]
-fn orderings_that_contradict_each_other_are_named() {
+fn warning_names_contradictory_orderings() {
     let orders = "<rsc_order id=\"x\" first=\"a\" then=\"b\"/>\
         <rsc_order id=\"y\" first=\"a\" first-action=\"stop\" then=\"b\" then-action=\"stop\"/>";
     let both = primitive("a") + &primitive("b");
@@ -238,7 +239,7 @@ fn a_chain_of_a_thousand_orderings_needs_little_stack() {
     assert_eq!(restarted, 1000);
 }
 
-/// The typed causes of an action, by its key in the graph.
+/// Returns the typed causes of the action with this key in the graph.
 fn causes_of(outcome: &Outcome, key: &str, effect: Effect) -> Vec<Cause> {
     let step = outcome.graph.actions().find(|action| action.key == key);
     let number = step.unwrap_or_else(|| panic!("{key} is in the graph")).id;
@@ -251,7 +252,7 @@ fn causes_of(outcome: &Outcome, key: &str, effect: Effect) -> Vec<Cause> {
 }
 
 #[test]
-fn fencing_orders_carry_their_cause() {
+fn fencing_actions_record_their_cause() {
     let lost = decide("", &primitive("db"), "", "h2", &[("db", "h2")]);
     assert_eq!(
         causes_of(&lost, "stonith-h2-reboot", Effect::Required),
@@ -269,7 +270,7 @@ fn fencing_orders_carry_their_cause() {
 }
 
 #[test]
-fn every_step_of_a_move_carries_its_cause() {
+fn every_action_of_a_move_records_its_cause() {
     let db = "<primitive id=\"db\" class=\"ocf\" provider=\"x\" type=\"D\"><operations><op id=\"db-m\" name=\"monitor\" interval=\"10s\"/></operations></primitive>";
     let go = "<rsc_location id=\"go\" rsc=\"db\" node=\"h3\" score=\"INFINITY\"/>";
     let outcome = decide("", db, go, "", &[("db", "h1")]);
@@ -297,7 +298,7 @@ fn every_step_of_a_move_carries_its_cause() {
 }
 
 #[test]
-fn no_action_is_without_a_cause() {
+fn every_action_has_a_cause() {
     let both = primitive("db") + &primitive("web");
     let rules = "<rsc_order id=\"db-first\" first=\"db\" then=\"web\"/>";
     let outcome = decide("", &both, rules, "h2", &[("db", "h2"), ("web", "h1")]);
@@ -323,12 +324,12 @@ fn a_node_that_is_configured_twice_is_fenced_once() {
     assert_eq!(crate::graph::check_against(&outcome.graph, &cib), []);
 }
 
-/// The plan for two nodes, n1 with `history`, n2 with `more`; without fencing.
+/// Schedules two nodes without fencing. `history` belongs to n1 and `more` to n2.
 fn on_two_nodes(resources: &str, constraints: &str, history: &str, more: &str) -> Outcome {
     with_a_second_node("", resources, constraints, history, more)
 }
 
-/// The same; `second` stands in the definition of n2.
+/// Like `on_two_nodes`, with `second` inserted into the definition of n2.
 fn with_a_second_node(
     second: &str,
     resources: &str,
@@ -354,7 +355,7 @@ fn with_a_second_node(
     schedule(&cib, &Input::at(1_000))
 }
 
-/// One result of a resource.
+/// Builds a history entry with one result.
 fn row(rsc: &str, task: &str, rc: i32) -> String {
     format!(
         r#"<lrm_resource id="{rsc}" class="ocf" provider="x" type="D"><lrm_rsc_op id="{rsc}_last_0" operation_key="{rsc}_{task}_0"
@@ -372,7 +373,7 @@ fn keys(outcome: &Outcome) -> Vec<&str> {
 }
 
 #[test]
-fn what_cannot_start_for_a_colocation_is_not_watched_either() {
+fn resource_blocked_by_colocation_gets_no_monitor() {
     let group = format!(
         "<group id=\"g\">{}{}</group>",
         primitive("a"),
@@ -394,11 +395,11 @@ fn what_cannot_start_for_a_colocation_is_not_watched_either() {
 }
 
 #[test]
-fn nothing_is_restarted_after_a_start_that_nobody_makes() {
+fn start_that_never_runs_does_not_restart_dependents() {
     let maintenance = r#"<instance_attributes id="i"><nvpair id="i1" name="maintenance" value="true"/></instance_attributes>"#;
     let order = r#"<rsc_order id="x" first="a" then="b"/>"#;
     let both = primitive("a") + &primitive("b");
-    // Running twice, it would be stopped and started if nothing of it were on a node in maintenance.
+    // Being multiply active, it would be restarted if one copy were not on a node in maintenance.
     let twice = |more: &str| {
         let history = row("a", "start", 0) + more;
         with_a_second_node(maintenance, &both, order, &history, &row("a", "start", 0))
@@ -410,13 +411,13 @@ fn nothing_is_restarted_after_a_start_that_nobody_makes() {
 }
 
 #[test]
-fn what_is_not_managed_passes_on_what_it_waits_for() {
+fn dependents_inherit_the_inputs_of_an_unmanaged_start() {
     let managed = |on: bool| {
         format!(
             r#"<meta_attributes id="m{on}"><nvpair id="n{on}" name="is-managed" value="{on}"/></meta_attributes>"#
         )
     };
-    // The clone's own start is a point that nobody reaches.
+    // The clone's own start is a pseudo-action that is never executed.
     let clone = format!(
         r#"<clone id="c">{}<primitive id="a" class="ocf" provider="x" type="D">{}</primitive></clone>"#,
         managed(false),
@@ -442,7 +443,7 @@ fn what_is_not_managed_passes_on_what_it_waits_for() {
 }
 
 #[test]
-fn a_probe_that_is_under_way_is_no_changed_definition() {
+fn pending_probe_is_not_a_definition_change() {
     let with = |status: i32, rc: i32, call: i32| {
         format!(
             r#"<lrm_resource id="a" class="ocf" provider="x" type="D"><lrm_rsc_op id="a_last_0" operation_key="a_start_0"
@@ -455,7 +456,7 @@ fn a_probe_that_is_under_way_is_no_changed_definition() {
     let probed = row("a", "monitor", 7);
     let under_way = on_two_nodes(&primitive("a"), "", &with(-1, 193, -1), &probed);
     assert_eq!(lines(&under_way), [""; 0]);
-    // One that is done, and nobody knows with which parameters, is.
+    // A completed probe without a digest is treated as a definition change.
     let done = on_two_nodes(&primitive("a"), "", &with(0, 0, 6), &probed);
     assert_eq!(
         lines(&done),
@@ -464,7 +465,7 @@ fn a_probe_that_is_under_way_is_no_changed_definition() {
 }
 
 #[test]
-fn nothing_waits_until_a_lost_node_forgets_failures() {
+fn nothing_waits_for_clear_failcount_on_a_lost_node() {
     let text = r#"<cib validate-with="pacemaker-4.0" have-quorum="1" dc-uuid="1"><configuration><crm_config/>
         <nodes><node id="1" uname="h1"/><node id="2" uname="h2"/></nodes><resources/><constraints/></configuration><status>
         <node_state id="1" uname="h1" in_ccm="true" expected="member"><transient_attributes id="1"><instance_attributes id="a">
@@ -521,7 +522,7 @@ fn no_container_is_moved_into_a_node_of_its_own_bundle() {
         let (_, place) = placed.next().expect("every primitive has a place, or none");
         place.map(|node| outcome.facts.nodes[node].name.as_str().to_owned())
     };
-    // Only one of them finds a place on the one host.
+    // Only one container can be placed on the single host.
     let places = [place("b-podman-0"), place("b-podman-1")];
     assert_eq!(places, [Some("h1".to_owned()), None]);
     let broken = graph::check(&outcome.graph, None);
