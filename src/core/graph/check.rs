@@ -76,16 +76,19 @@ impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Violation { rule, first, then } = self;
         match rule {
-            Rule::NumberTwice => write!(f, "{first} and {then} have the same number"),
-            Rule::WaitsForNothing => write!(f, "{then} waits for {first}, which is never done"),
-            Rule::Cycle => write!(f, "{then} waits for itself"),
+            Rule::NumberTwice => write!(f, "{first} and {then} have the same action id"),
+            Rule::WaitsForNothing => write!(f, "{then} waits for {first}, which is never executed"),
+            Rule::Cycle => write!(f, "{then} is blocked by a dependency cycle"),
             Rule::NoNode => write!(f, "{then} has no node"),
             Rule::StartBeforeFencing => write!(f, "{then} may begin before {first} is confirmed"),
             Rule::StoppedBeforeFencing => {
-                write!(f, "{then} counts as done before {first} is confirmed")
+                write!(
+                    f,
+                    "{then} is considered complete before {first} is confirmed"
+                )
             }
-            Rule::StartedElsewhere => write!(f, "{then} may begin while {first} is not ended"),
-            Rule::TooManyPromoted => write!(f, "{then} is one more than {first}"),
+            Rule::StartedElsewhere => write!(f, "{then} may begin while {first} is still active"),
+            Rule::TooManyPromoted => write!(f, "{then} exceeds {first}"),
             Rule::StartBeforeStop
             | Rule::PromoteBeforeDemote
             | Rule::PromoteBeforeStart
@@ -281,7 +284,7 @@ impl<'g> Index<'g> {
             for one in now {
                 let bit = batch
                     .binary_search(&one.first)
-                    .expect("the batch holds its own firsts");
+                    .expect("the batch contains the first action of each ordering");
                 if after[one.then] & (1 << bit) == 0 {
                     found.push(Violation {
                         rule: one.rule,
@@ -626,7 +629,7 @@ mod tests {
     fn a_lost_node_is_fenced_first() {
         assert_eq!(
             broken("1 cluster stonith n1 n1 \n 2 pseudo stop db n1 \n 3 real start db n2 <- 2"),
-            ["db_stop_0 on n1 counts as done before n1_stonith_0 on n1 is confirmed"]
+            ["db_stop_0 on n1 is considered complete before n1_stonith_0 on n1 is confirmed"]
         );
     }
 
@@ -648,7 +651,7 @@ mod tests {
         );
         assert_eq!(
             broken("1 real stop a n1 <- 7"),
-            ["a_stop_0 on n1 waits for 7, which is never done"]
+            ["a_stop_0 on n1 waits for 7, which is never executed"]
         );
     }
 

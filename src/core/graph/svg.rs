@@ -26,7 +26,7 @@ const MOVE: Paint = ("#d3eef0", "#1f8a92", "migrate, reload");
 const LOOK: Paint = ("#dbe8fb", "#3a6fc4", "monitor, cancel");
 const FENCE: Paint = ("#f6c9c9", "#b3261e", "fence");
 const OTHER: Paint = ("#f4efcf", "#8a7f2e", "other");
-const POINT: Paint = ("#f3f3f3", "#8c8c8c", "point in time");
+const POINT: Paint = ("#f3f3f3", "#8c8c8c", "pseudo-action");
 const PAINTS: [Paint; 8] = [START, STOP, ROLE, MOVE, LOOK, FENCE, OTHER, POINT];
 
 /// Pixel dimensions shared by the parts of the image.
@@ -161,7 +161,7 @@ fn title(graph: &Graph) -> Element {
         1 => "1 action".to_owned(),
         count => format!("{count} actions"),
     };
-    let text = text + "; each waits for those whose arrows reach it";
+    let text = text + "; arrows point to dependent actions";
     words(MARGIN, 26, &text)
         .with("fill", "#333333")
         .with("font-weight", "bold")

@@ -153,14 +153,14 @@ fn primitive_element(rsc: &RscRef) -> Element {
 pub enum ReadError {
     /// The root element is not `transition_graph`.
     #[error(
-        "find a transition graph: the document starts with `{0}` and not with `transition_graph`"
+        "cannot read the transition graph: the root element is `{0}`, expected `transition_graph`"
     )]
     NotAGraph(String),
     /// A synapse does not contain exactly one action.
-    #[error("read synapse {0}: it holds {1} actions instead of one")]
+    #[error("cannot read synapse {0}: it contains {1} actions, expected one")]
     NotOneAction(String, usize),
     /// A required attribute of an action is missing or invalid.
-    #[error("read an action of synapse {synapse}: `{element}` has no usable `{attribute}`")]
+    #[error("cannot read an action of synapse {synapse}: `{element}` has no valid `{attribute}`")]
     Attribute {
         /// Id of the synapse.
         synapse: String,
@@ -170,7 +170,9 @@ pub enum ReadError {
         attribute: &'static str,
     },
     /// An action of an unknown kind.
-    #[error("read an action of synapse {0}: `{1}` is none of rsc_op, crm_event, pseudo_event")]
+    #[error(
+        "cannot read an action of synapse {0}: `{1}` is not one of rsc_op, crm_event, pseudo_event"
+    )]
     Kind(String, String),
 }
 
@@ -405,7 +407,7 @@ mod tests {
         let error = read(&parsed(text)).expect_err("no number");
         assert_eq!(
             error.to_string(),
-            "read an action of synapse 7: `rsc_op` has no usable `id`"
+            "cannot read an action of synapse 7: `rsc_op` has no valid `id`"
         );
     }
 }

@@ -183,7 +183,7 @@ pub enum Cause {
 
 /// The implied cause for a resource that is reassigned after an earlier attempt found no node. The
 /// original cause was recorded then.
-pub const NO_PLACE: &str = "no place was left for it";
+pub const NO_PLACE: &str = "no eligible node was left for it";
 
 /// One contribution to a resource's node scores.
 #[derive(Debug, Clone, PartialEq)]

@@ -75,7 +75,8 @@ pub fn decide(facts: Facts, cib: &Element, input: &Input) -> Outcome {
     };
     warnings.extend(emit::leave_out(&facts, &mut plan, &mut graph).map(valid));
     if plan.unsettled {
-        let text = "orderings contradict each other, the plan did not settle; remove one of the orderings that form a loop";
+        let text = "orderings contradict each other and scheduling did not converge; remove one of the \
+             orderings that form a loop";
         warnings.push(valid(text.to_owned()));
     }
     warnings.extend(emit::circle(&plan, &graph).map(valid));

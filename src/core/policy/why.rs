@@ -130,7 +130,7 @@ fn implied(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
             from: plan.now.current(facts, rsc),
             to: plan.now.rscs[rsc].assigned,
         },
-        (Some(_), _) => Cause::Implied("what happens to its members"),
+        (Some(_), _) => Cause::Implied("the actions of its members"),
         (None, _) if it.task == Task::MAINTENANCE => {
             Cause::NodeState("the recorded maintenance state is out of date")
         }
@@ -139,7 +139,7 @@ fn implied(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
         (None, _) if plan.name(it.task).starts_with("load_stopped_") => {
             Cause::Option("placement-strategy")
         }
-        (None, _) => Cause::Implied("a point that others are ordered against"),
+        (None, _) => Cause::Implied("an ordering point for other actions"),
     }
 }
 

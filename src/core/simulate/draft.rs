@@ -55,7 +55,7 @@ impl Entries {
         }
         resources.nodes_mut()[self.0[id].0]
             .as_element_mut()
-            .expect("the place holds an element")
+            .expect("the indexed position holds an element")
     }
 }
 
@@ -63,7 +63,10 @@ impl Entries {
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum Error {
     /// The status section has several `node_state` elements for the node.
-    #[error("find the state of node {0}: the status section has several with this uname")]
+    #[error(
+        "cannot determine the state of node {0}: the status section has several entries with this \
+         uname"
+    )]
     SeveralStates(String),
 }
 
@@ -177,7 +180,7 @@ impl Draft {
     fn state_at(&mut self, at: usize) -> &mut Element {
         self.status().nodes_mut()[at]
             .as_element_mut()
-            .expect("the place holds a node_state element")
+            .expect("the indexed position holds a node_state element")
     }
 
     /// Returns the position of a node's `node_state`, creating it if missing.
@@ -462,7 +465,7 @@ fn child_with_id<'e>(parent: &'e mut Element, tag: &str, id: &str) -> &'e mut El
     });
     parent.nodes_mut()[at]
         .as_element_mut()
-        .expect("the place holds an element")
+        .expect("the indexed position holds an element")
 }
 
 #[cfg(test)]

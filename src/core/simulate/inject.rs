@@ -228,7 +228,7 @@ fn inject_result(
     };
     if found.agent.kind.is_empty() {
         errors.push(format!(
-            "{rsc} has no agent of its own, and so no results: name one of its members"
+            "{rsc} has no agent of its own, so no result can be injected: name one of its members"
         ));
         return Ok(());
     }

@@ -119,7 +119,7 @@ fn spelled(phase: NotifyPhase) -> Str {
 
 #[expect(
     clippy::too_many_arguments,
-    reason = "each names one column of the table in the spec"
+    reason = "each argument is one column of the table in the spec"
 )]
 fn point(
     plan: &mut Plan,
@@ -490,7 +490,7 @@ fn post(
 
 #[expect(
     clippy::too_many_arguments,
-    reason = "who is told, where, when, of what, between which points"
+    reason = "recipient, node, phase, task and enclosing pseudo-actions are all needed"
 )]
 fn one(
     plan: &mut Plan,

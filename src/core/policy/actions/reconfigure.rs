@@ -104,7 +104,7 @@ impl Make<'_> {
                     task,
                     op.interval_ms,
                     Some(op.call_id),
-                    "nothing is looked at in maintenance",
+                    "monitoring is suspended in maintenance mode",
                 );
             } else if op.interval_ms > 0
                 || matches!(
@@ -189,7 +189,7 @@ impl Make<'_> {
                     task,
                     op.interval_ms,
                     Some(op.call_id),
-                    "it is not configured any more",
+                    "it is no longer configured",
                 );
             }
             return true;

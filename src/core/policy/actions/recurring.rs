@@ -68,7 +68,7 @@ impl Make<'_> {
         };
         if !matches {
             if already {
-                let why = "it is for another role";
+                let why = "it is configured for another role";
                 let cancel = self.cancel(rsc, node, task, op.interval_ms, None, why);
                 let before = match (orig, next) {
                     (Role::Started | Role::Unpromoted, Role::Promoted) => Some(Task::PROMOTE),
@@ -140,7 +140,7 @@ impl Make<'_> {
             let (assigned, next, managed) = (now.assigned, now.next_role, now.managed);
             if assigned == Some(node) {
                 if exists {
-                    let why = "it is for nodes where the resource does not run";
+                    let why = "it applies only to nodes where the resource is stopped";
                     let cancel = self.cancel(rsc, node, task, op.interval_ms, None, why);
                     if matches!(next, Role::Started | Role::Unpromoted) {
                         self.order(

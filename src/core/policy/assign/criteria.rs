@@ -316,7 +316,9 @@ impl Assign<'_> {
                     rsc,
                     Some(node),
                     BAN,
-                    &Cause::Implied("it may not run on remote nodes, or only on its own"),
+                    &Cause::Implied(
+                        "it cannot run on remote nodes, or is restricted to its own guest node",
+                    ),
                 );
             }
         }

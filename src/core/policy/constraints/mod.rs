@@ -92,7 +92,10 @@ pub fn read(facts: &Facts, cib: &Element) -> Constraints {
     let written = cib.descend(&["configuration", "constraints"]);
     for element in written.into_iter().flat_map(|written| written.children()) {
         if element.get("id").is_none() {
-            reader.warn(format!("a {} has no id: give it one", element.tag()));
+            reader.warn(format!(
+                "a {} has no id: add an id attribute",
+                element.tag()
+            ));
             continue;
         }
         match element.tag() {
@@ -129,7 +132,7 @@ impl Reader<'_> {
     fn unknown(&mut self, element: &Element, id: &str) {
         let (tag, own) = (element.tag(), element.get("id").unwrap_or_default());
         self.warn(format!(
-            "{tag} `{own}` names `{id}`, which is no resource, tag or template"
+            "{tag} `{own}` names `{id}`, which is not a resource, tag or template"
         ));
     }
 }

@@ -169,6 +169,6 @@ fn constraint_on_unknown_resource_is_skipped_with_a_warning() {
     assert!(wanted.locations.is_empty());
     assert_eq!(
         wanted.warnings[0].text,
-        "rsc_location `x` names `nobody`, which is no resource, tag or template"
+        "rsc_location `x` names `nobody`, which is not a resource, tag or template"
     );
 }

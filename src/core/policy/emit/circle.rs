@@ -32,13 +32,14 @@ pub(in super::super) fn circle(plan: &Plan, graph: &Graph) -> Option<String> {
         }
     }
     let cure = match origins[..] {
-        [] => "change what puts them in this order".to_owned(),
+        [] => "change the configuration that causes this order".to_owned(),
         [one] => format!("remove or change the ordering `{one}`"),
         _ => format!("remove one of the orderings `{}`", origins.join("`, `")),
     };
     let names = names.join(", which waits for ");
     Some(format!(
-        "{names}, which waits for the first of these, so none of them is ever done; {cure}"
+        "{names}, which waits for the first of these, so none of them can run (dependency cycle); \
+         {cure}"
     ))
 }
 

@@ -57,18 +57,18 @@ fn told(facts: &Facts, plan: &Plan, graph: &Graph, all: usize) -> Option<String>
         .find_map(|first| Some((&waits(first.id)?.action, first)))?;
     let more = match all - 1 {
         0 => String::new(),
-        1 => " (and one more action with it)".to_owned(),
-        more => format!(" (and {more} more actions with it)"),
+        1 => " (and 1 more action)".to_owned(),
+        more => format!(" (and {more} more actions)"),
     };
     let ask = match plan.get(ActIdx(first.id.0 - 1)).rsc {
         Some(rsc) => format!(
-            "; `crm explain {}` says what is in its way",
+            "; run `crm explain {}` to see what blocks it",
             facts.rscs[rsc].id
         ),
         None => String::new(),
     };
     Some(format!(
-        "{}{more} waits for {}, which can't be done now{ask}",
+        "{}{more} waits for {}, which cannot run now{ask}",
         then.told(),
         first.told()
     ))
@@ -128,7 +128,7 @@ mod tests {
         assert_eq!(
             told,
             [
-                "db_stop_0 waits for app_stopped_0, which can't be done now; `crm explain app` says what is in its way"
+                "db_stop_0 waits for app_stopped_0, which cannot run now; run `crm explain app` to see what blocks it"
             ]
         );
     }

@@ -75,7 +75,8 @@ pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), Invalid> {
                 if wanted.control_port.is_none() {
                     let id = &wanted.id;
                     return Err(format!(
-                        "bundle `{id}` holds a primitive and needs ip-range-start or control-port to reach it"
+                        "bundle `{id}` contains a primitive and needs ip-range-start or \
+                         control-port to reach it"
                     ));
                 }
                 wanted.per_host = 1;

@@ -26,7 +26,8 @@ pub(super) fn bounded(
     let most = nodes.saturating_mul(per_node).clamp(MANY, MOST);
     if wanted > most {
         facts.warn(format!(
-            "`{id}` has {option}={wanted}, of which {most} are made: set {option} to how many there should be"
+            "`{id}` has {option}={wanted}, but only {most} instances are created: set {option} to \
+             the intended number"
         ));
     }
     wanted.min(most)

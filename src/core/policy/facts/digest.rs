@@ -138,7 +138,7 @@ impl Facts {
             .context
             .digests
             .lock()
-            .expect("no digest panics half-way");
+            .expect("digest computation does not panic while holding the lock");
         let of_rsc = kept.entry(rsc).or_default();
         let key = |it: &&Made| it.node == node && it.interval_ms == interval_ms && it.task == *task;
         if let Some(made) = of_rsc.iter().find(key) {

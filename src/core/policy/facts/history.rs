@@ -122,10 +122,7 @@ impl History {
 
     /// Maps the entry at this position to the resource and returns its index.
     pub(super) fn take(&mut self, position: u32, rsc: RscIdx) -> usize {
-        let of = self
-            .nodes
-            .last_mut()
-            .expect("begun before anything is taken");
+        let of = self.nodes.last_mut().expect("begin is called before take");
         of.taken.push((position, rsc));
         of.first + of.taken.len() - 1
     }

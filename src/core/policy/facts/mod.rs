@@ -355,7 +355,8 @@ fn read_configuration(cib: &Element, input: &Input, kept: Option<&mut Kept>) -> 
     if facts.is_newer() {
         let theirs = facts.feature_set.clone();
         facts.warn(format!(
-            "the CIB has feature set {theirs}, newer than our {FEATURE_SET}: upgrade this node first"
+            "the CIB has feature set {theirs}, newer than our {FEATURE_SET}: upgrade this node \
+             first"
         ));
         return facts;
     }
@@ -513,10 +514,12 @@ fn its_own_names(
             return Err(
                 match it.meta.get("container").filter(|_| it.flags.connection) {
                     Some(host) => format!(
-                        "`{host}` names the guest node `{id}`, but there is a resource of that name: give it another remote-node"
+                        "`{host}` names the guest node `{id}`, but a resource with that id \
+                         exists: choose a different remote-node"
                     ),
                     None => format!(
-                        "`{whole}` has the id `{id}` of another resource in it: give one of the two another id"
+                        "`{whole}` contains the id `{id}`, which another resource already uses: \
+                         change one of the two ids"
                     ),
                 },
             );

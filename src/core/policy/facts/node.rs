@@ -181,7 +181,7 @@ impl Facts {
 pub(super) fn read(facts: &mut Facts, nodes: &Element, dc_uuid: Option<&str>) {
     for element in nodes.children_named("node") {
         let Some(id) = element.get("id") else {
-            facts.warn("a node without id was left out: give it an id");
+            facts.warn("a node without an id was left out: add an id attribute");
             continue;
         };
         let remote = match element.get("type") {

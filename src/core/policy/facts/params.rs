@@ -25,7 +25,7 @@ impl Facts {
             .context
             .params
             .lock()
-            .expect("no evaluation panics half-way");
+            .expect("parameter evaluation does not panic while holding the lock");
         let made = kept.entry((rsc, node));
         Arc::clone(made.or_insert_with(|| Arc::new(self.evaluate_params(rsc, node))))
     }

@@ -147,7 +147,7 @@ pub enum Requires {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[expect(
     clippy::struct_excessive_bools,
-    reason = "independent marks, as the spec lists them"
+    reason = "independent flags, as the spec lists them"
 )]
 pub struct Flags {
     /// May be started and stopped (rules/input §9.3).

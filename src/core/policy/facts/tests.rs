@@ -444,8 +444,8 @@ fn duplicate_resource_ids_are_rejected() {
     assert_eq!(launcher, facts.rsc_by_id("vm1"));
     let texts: Vec<&str> = facts.warnings.iter().map(|it| &*it.text).collect();
     for said in [
-        "`g` has the id `db` of another resource in it: give one of the two another id",
-        "`vm2` names the guest node `guest`, but there is a resource of that name: give it another remote-node",
+        "`g` contains the id `db`, which another resource already uses: change one of the two ids",
+        "`vm2` names the guest node `guest`, but a resource with that id exists: choose a different remote-node",
     ] {
         assert!(texts.contains(&said), "{said}: {texts:?}");
     }
@@ -546,8 +546,8 @@ fn excessive_instance_count_is_capped() {
     assert_eq!(
         texts,
         [
-            "`c` has clone-max=4000000000, of which 1000 are made: set clone-max to how many there should be",
-            "`b` has replicas=2000000000, of which 1000 are made: set replicas to how many there should be",
+            "`c` has clone-max=4000000000, but only 1000 instances are created: set clone-max to the intended number",
+            "`b` has replicas=2000000000, but only 1000 instances are created: set replicas to the intended number",
         ]
     );
 }
