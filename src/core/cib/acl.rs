@@ -1,12 +1,12 @@
-//! Who may read and write what. Permissions are XPaths with a kind; what they match is marked, and the nearest marked
-//! element above an access decides. // rules/cluster §6
+//! Access control lists. A permission is an XPath and a kind. Matching elements are marked, and the
+//! nearest marked ancestor decides an access. // rules/cluster §6
 
 use std::collections::BTreeMap;
 
 use super::{Change, Cib, Error, Origin, Patch, config::options, patch};
 use crate::xml::{Element, Node, XPath, xpath::literal};
 
-/// The permissions of one user under one CIB; none for those whom no list holds.
+/// A user's permissions under one CIB. Empty if no ACL applies to the user.
 #[derive(Debug)]
 pub struct Acl {
     user: String,
@@ -20,7 +20,7 @@ enum Kind {
     Deny,
 }
 
-/// What is marked at an element.
+/// The permission kinds that match an element.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Marks {
     read: bool,
@@ -28,23 +28,23 @@ struct Marks {
     deny: bool,
 }
 
-/// Marks by the indexes that lead from the root to the element.
+/// Marks, keyed by the child-index path from the root to the element.
 type Marked = BTreeMap<Vec<usize>, Marks>;
 
-/// What a user may do to an element.
+/// A user's access to an element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Right {
-    /// Change and read it.
+    /// Read and write access.
     Write,
-    /// Read it.
+    /// Read-only access.
     Read,
-    /// Neither.
+    /// No access.
     Denied,
 }
 
 impl Acl {
-    /// The list that holds for who asks. Root and the cluster's own user are held to none, nor is anybody as long as
-    /// `enable-acl` is not set.
+    /// Returns the ACL for the requesting user, or `None` if access is unrestricted: for root, for
+    /// `hacluster`, and for all users unless `enable-acl` is set.
     pub fn of(cib: &Cib, origin: &Origin) -> Option<Self> {
         let user = origin.user.as_str();
         let trusted = user.is_empty() || user == "root" || user == "hacluster";
@@ -65,21 +65,21 @@ impl Acl {
         }
     }
 
-    /// The document with what may not be read left out. // rules/cluster §6.4
+    /// Returns the document without the parts that the user may not read. // rules/cluster §6.4
     pub fn redact(&self, root: &Element) -> Result<Element, Error> {
         let marked = self.marks(root);
         redacted(root, &mut Vec::new(), &marked, false)
             .ok_or_else(|| self.denied("read anything".into()))
     }
 
-    /// Whether this user may read whatever there is, will be, or was.
+    /// Whether the user may read everything, including past and future content.
     pub fn reads_all(&self, root: &Element) -> bool {
         let marked = self.marks(root);
         let whole = marked.get::<[usize]>(&[]);
         !self.denies() && whole.is_some_and(|marks| marks.read || marks.write)
     }
 
-    /// Whether this user may change the whole status.
+    /// Whether the user may write the entire status section.
     pub fn writes_status(&self, root: &Element) -> bool {
         !self.denies() && may_write(root, "/cib/status", &self.marks(root))
     }
@@ -89,7 +89,8 @@ impl Acl {
         kinds.any(|kind| kind == Kind::Deny)
     }
 
-    /// Where the rights change, by the indexes that lead to the element; at the root there is always one.
+    /// Returns the elements at which access changes, keyed by child-index path. Always includes the
+    /// root.
     pub fn rights(&self, root: &Element) -> BTreeMap<Vec<usize>, Right> {
         let own = |marks: &Marks| {
             if marks.deny {
@@ -103,7 +104,7 @@ impl Acl {
         let marked = self.marks(root);
         let mut rights: BTreeMap<Vec<usize>, Right> = BTreeMap::new();
         rights.insert(Vec::new(), Right::Denied);
-        // Parents come before their children, so what is around an element is known when it is reached.
+        // Parents sort before their children, so the inherited access is already known.
         for (path, marks) in &marked {
             let around = (0..path.len())
                 .rev()
@@ -117,7 +118,7 @@ impl Acl {
         rights
     }
 
-    /// Whether all these changes are permitted. // rules/cluster §6.5
+    /// Checks that all changes in the patch are permitted. // rules/cluster §6.5
     pub fn check(&self, old: &Element, new: &Element, patch: &Patch) -> Result<(), Error> {
         let before = self.marks(old);
         let after = self.marks(new);
@@ -153,7 +154,8 @@ impl Acl {
     fn marks(&self, root: &Element) -> Marked {
         let mut marked = Marked::new();
         for (kind, xpath) in &self.permissions {
-            // What is too expensive to find is not granted; a denial of that kind denies everything.
+            // If the XPath is too expensive to evaluate, a grant grants nothing and a denial denies
+            // everything.
             let found = match xpath.select(root) {
                 Ok(found) => found.into_iter().map(|found| found.path).collect(),
                 Err(_) if *kind == Kind::Deny => vec![Vec::new()],
@@ -172,7 +174,8 @@ impl Acl {
     }
 }
 
-/// In document order of targets and groups, then of their roles, then of the permissions.
+/// Returns the user's permissions in document order: by target or group, then role, then
+/// permission.
 fn permissions(cib: &Cib, user: &str, groups: &[String]) -> Vec<(Kind, XPath)> {
     let Some(acls) = cib.section("acls") else {
         return Vec::new();
@@ -220,13 +223,14 @@ fn permission(element: &Element) -> Option<(Kind, XPath)> {
     };
     match XPath::parse(&xpath) {
         Ok(xpath) => Some((kind, xpath)),
-        // An unreadable grant grants nothing; an unreadable denial denies all.
+        // An unparsable grant grants nothing; an unparsable denial denies everything.
         Err(_) if kind == Kind::Deny => Some((kind, XPath::parse("/*").ok()?)),
         Err(_) => None,
     }
 }
 
-/// The nearest element that is marked for it decides; none is "no".
+/// Whether the path is writable. The nearest `write` or `deny` mark decides; the default is to
+/// deny.
 fn decides(path: &[usize], marked: &Marked) -> bool {
     for length in (0..=path.len()).rev() {
         match marked.get(&path[..length]) {
@@ -254,7 +258,7 @@ fn may_create(root: &Element, parent: &[usize], path: &str, node: &Node, marked:
     if decides(&own, marked) {
         return true;
     }
-    // Mere scaffolding around what is granted: it has no content of its own.
+    // Allow scaffolding: an element without content of its own that only wraps permitted elements.
     let in_acls = path.starts_with("/cib/configuration/acls") || new.is("acls");
     let bare = new.attrs().all(|(name, _)| name == "id");
     let denied = marked.get(&own).is_some_and(|marks| marks.deny);

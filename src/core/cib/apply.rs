@@ -1,8 +1,8 @@
-//! The only change there is: a CIB and a command give the next CIB. Everything that a command entails happens here in one
-//! order: the operation, permission, versions, schema. // rules/cluster §2.3
+//! Applies a command to a CIB, which is the only way to change one. The steps run in a fixed order:
+//! operation, ACL check, version update, schema validation. // rules/cluster §2.3
 //!
-//! A small write must stay small: comparing old and new walks only what is not shared, the schema is not asked about
-//! changes of status, and digests are left to those who want them.
+//! Small writes must stay cheap: the diff skips shared subtrees, status changes are not validated,
+//! and digests are computed only on demand.
 
 use super::{
     Change, Cib, Command, Error, Patch, Version,
@@ -17,49 +17,50 @@ use crate::{
     xml::Element,
 };
 
-/// What applying a command came to.
+/// The result of applying a command.
 #[derive(Debug, Clone)]
 pub struct Applied {
-    /// The CIB from now on; the very same as before if nothing changed.
+    /// The resulting CIB; the same shared tree if nothing changed.
     pub cib: Cib,
-    /// What the asker is told.
+    /// The response to the client.
     pub answer: Result<Option<Element>, Error>,
-    /// What changed, if anything did.
+    /// The changes, if any.
     pub patch: Option<Patch>,
-    /// For a dry run, what would have been.
+    /// The predicted result, for a dry run.
     pub preview: Option<Preview>,
 }
 
-/// What a dry run would have come to.
+/// The result of a dry run.
 #[derive(Debug, Clone)]
 pub struct Preview {
-    /// The CIB it would be.
+    /// The CIB that would result.
     pub cib: Cib,
-    /// What would have changed.
+    /// The changes that would be made.
     pub patch: Patch,
 }
 
-/// Applies a command as this release does it. Pure: the same everywhere, at any time.
+/// Applies a command under this release's rules. Pure and deterministic.
 pub fn apply(cib: &Cib, command: &Command) -> Applied {
     apply_under(cib, command, Rules::Ours(Measure::Lenient))
 }
 
-/// Applies a command in a cluster whose members all refuse what this measure refuses.
+/// Applies a command with the validation strictness that all cluster members enforce.
 pub fn apply_by(cib: &Cib, command: &Command, measure: Measure) -> Applied {
     apply_under(cib, command, Rules::Ours(measure))
 }
 
-/// The same for a file, which may be that of a cluster of Pacemaker: what its schema took and ours doesn't may stay as it is.
+/// Applies a command to a CIB file, which may come from Pacemaker. Existing content that only our
+/// schema rejects is tolerated.
 pub fn apply_to_file(cib: &Cib, command: &Command) -> Applied {
     apply_under(cib, command, Rules::Inherited)
 }
 
-/// What a document is held to.
+/// The validation rules for a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rules {
-    /// All of our schema, by this measure.
+    /// Our full schema, at the given strictness.
     Ours(Measure),
-    /// The same, but for what was there before and only we refuse.
+    /// Our schema, but existing content that only we reject is tolerated.
     Inherited,
 }
 
@@ -95,7 +96,7 @@ fn apply_under(cib: &Cib, command: &Command, rules: Rules) -> Applied {
     }
 }
 
-/// Answers a query, with what the user may not read left out.
+/// Runs a query and omits what the user may not read.
 pub fn query(cib: &Cib, command: &Command) -> Result<Option<Element>, Error> {
     let (target, flags) = (&command.target, &command.flags);
     match Acl::of(cib, &command.origin) {
@@ -148,7 +149,7 @@ fn check_feature_set(new: &Element) -> Result<(), Error> {
     }
 }
 
-/// What the schema speaks about is looked at only where it changed.
+/// Validates the schema only if the configuration or `validate-with` changed.
 fn check_schema(old: &Cib, new: &Cib, rules: Rules) -> Result<(), Error> {
     let same = match (old.configuration(), new.configuration()) {
         (Some(old), Some(new)) => old.ptr_eq(new),
@@ -175,7 +176,7 @@ fn check_schema(old: &Cib, new: &Cib, rules: Rules) -> Result<(), Error> {
     }
 }
 
-/// An epoch never falls; the number of updates may.
+/// Rejects a decrease of either epoch. `num_updates` may decrease.
 fn check_version(old: &Element, new: &Element, counters: &Counters) -> Result<(), Error> {
     let (current, found) = (Version::of(old), Version::of(new));
     let falls = (found.admin_epoch, found.epoch) < (current.admin_epoch, current.epoch);
@@ -202,7 +203,7 @@ fn count_up(new: &mut Element, patch: &Patch, counters: &Counters) {
     version.write_to(new);
 }
 
-/// Who changed the configuration, and when. In UTC, since every node must write the same.
+/// Records who changed the configuration and when. Uses UTC so that all nodes write the same value.
 fn sign(new: &mut Element, command: &Command) {
     new.set(
         "cib-last-written",
@@ -228,7 +229,7 @@ impl Patch {
         self.touches("/cib/configuration")
     }
 
-    /// Whether anything at or below this path changed, or was created right above as it.
+    /// Whether anything at or below this path changed, including creation of the element itself.
     pub fn touches(&self, path: &str) -> bool {
         let below = |changed: &str| {
             changed

@@ -1,5 +1,5 @@
-//! All that a writer may ask. A command carries everything its effect depends on, the time included, so that applying
-//! it is the same everywhere and at any later day.
+//! CIB commands. A command carries everything that its effect depends on, including the time, so
+//! applying it is deterministic.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,54 +8,54 @@ use crate::xml::Element;
 /// A request to a CIB.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Command {
-    /// What to do.
+    /// The operation.
     pub op: Op,
-    /// Where.
+    /// The part of the CIB to operate on.
     pub target: Target,
-    /// With what.
+    /// The input XML.
     pub input: Option<Element>,
-    /// How.
+    /// Options for the operation.
     pub flags: Flags,
-    /// Who asks.
+    /// The requesting node, client and user.
     pub origin: Origin,
-    /// When, in seconds since 1970; what `cib-last-written` is set to.
+    /// Request time in Unix seconds, used for `cib-last-written`.
     pub time_s: i64,
 }
 
-/// What can be asked of a CIB. // rules/cluster §2
+/// A CIB operation. // rules/cluster §2
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Op {
-    /// The element, nothing changed.
+    /// Returns the target element.
     Query,
-    /// Adds what must not be there yet.
+    /// Adds an element that must not exist yet.
     Create,
-    /// Merges into what is there.
+    /// Merges the input into an existing element.
     Modify,
-    /// Puts the input in place of what is there.
+    /// Replaces an existing element with the input.
     Replace,
-    /// Removes what is like the input.
+    /// Removes the element that matches the input.
     Delete,
     /// Removes every match of an XPath.
     DeleteAll,
-    /// Drops all content.
+    /// Removes all content.
     Erase,
-    /// Raises the epoch.
+    /// Increments the epoch.
     Bump,
     /// Applies a patch.
     Patch,
-    /// Rewrites the configuration for the newest schema.
+    /// Upgrades the configuration to the latest schema.
     Upgrade,
-    /// All of these or none.
+    /// Applies several commands atomically.
     CommitTransaction(Vec<Command>),
 }
 
 impl Op {
-    /// Whether it can change anything.
+    /// Whether the operation can modify the CIB.
     pub fn writes(&self) -> bool {
         !matches!(self, Op::Query)
     }
 
-    /// Its name, as in messages.
+    /// Returns the name used in messages.
     pub fn name(&self) -> &'static str {
         match self {
             Op::Query => "query",
@@ -73,58 +73,58 @@ impl Op {
     }
 }
 
-/// Where in a CIB.
+/// The part of the CIB that a command operates on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Target {
     /// The whole document.
     Whole,
     /// A section by name; unknown names mean the whole document.
     Section(String),
-    /// What this XPath finds.
+    /// The matches of an XPath.
     XPath(String),
 }
 
-/// How a request is meant.
+/// Command options.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Flags {
-    /// All matches of an XPath instead of the first.
+    /// Operate on all matches of an XPath instead of the first.
     pub multiple: bool,
-    /// Modify may create what it does not find.
+    /// Modify: create the element if it is missing.
     pub can_create: bool,
     /// Expand `NAME++` and `NAME+=N`.
     pub score: bool,
-    /// With `score`: what is not set yet counts from 0, instead of getting the text as it is.
+    /// With `score`: treat an unset value as 0 instead of storing the expression literally.
     pub from_zero: bool,
-    /// Query: the tag and attributes alone.
+    /// Query: return only the tag and attributes.
     pub no_children: bool,
-    /// Say what would happen, do nothing.
+    /// Return the predicted result without changing the CIB.
     pub dry_run: bool,
-    /// Replace: keep the versions as received, whatever they are.
+    /// Replace: keep the input's version numbers, without checking them.
     pub as_received: bool,
     /// Replace: the v2 digest that the input must have.
     pub digest: Option<String>,
 }
 
-/// Who asks. An empty text is "not known".
+/// The source of a request. An empty string means unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Origin {
     /// Name of the node from which the request came.
     pub node: String,
     /// Name of the tool or daemon.
     pub client: String,
-    /// On whose behalf; nobody is root.
+    /// The requesting user. Empty is treated as root.
     pub user: String,
-    /// That user's id, as the kernel knew it where the request was made.
+    /// The user's UID, as reported by the kernel on the originating node.
     #[serde(default)]
     pub uid: Option<u32>,
-    /// Groups of that user; an ACL may grant to them.
+    /// The user's groups, for ACL matching.
     pub groups: Vec<String>,
-    /// Why, for the history of the configuration.
+    /// Reason for the change, recorded in the configuration history.
     pub comment: String,
 }
 
 impl Command {
-    /// A request with neither flags nor origin.
+    /// Creates a command with default flags and no origin.
     pub fn new(op: Op, target: Target, input: Option<Element>) -> Self {
         let (flags, origin) = (Flags::default(), Origin::default());
         Self {
@@ -157,38 +157,38 @@ impl Command {
         Self::new(Op::Delete, Target::Section(section.into()), Some(input))
     }
 
-    /// Removes what an XPath finds.
+    /// Removes the match of an XPath.
     pub fn delete_xpath(xpath: &str) -> Self {
         Self::new(Op::Delete, Target::XPath(xpath.into()), None)
     }
 
-    /// Several requests, all or none.
+    /// Combines several commands into an atomic transaction.
     pub fn transaction(commands: Vec<Command>) -> Self {
         Self::new(Op::CommitTransaction(commands), Target::Whole, None)
     }
 
-    /// The request with modify allowed to create.
+    /// Allows a modify command to create a missing element.
     #[must_use]
     pub fn or_create(mut self) -> Self {
         self.flags.can_create = true;
         self
     }
 
-    /// The request with its origin.
+    /// Sets the origin.
     #[must_use]
     pub fn from(mut self, origin: Origin) -> Self {
         self.origin = origin;
         self
     }
 
-    /// The request with its time.
+    /// Sets the request time.
     #[must_use]
     pub fn at(mut self, time_s: i64) -> Self {
         self.time_s = time_s;
         self
     }
 
-    /// Whether it can change nothing but the status section.
+    /// Whether the command can change only the status section.
     pub fn is_status_only(&self) -> bool {
         match (&self.op, &self.target) {
             (Op::CommitTransaction(commands), _) => commands.iter().all(Command::is_status_only),

@@ -1,5 +1,5 @@
-//! Why a request was refused. Every error names the object and, where there is one, the cure; `exit` is what a tool ends
-//! with, `text` what Pacemaker's tools say.
+//! Errors for rejected CIB requests. Each names the object and, if possible, a remedy. `exit` gives
+//! the tool's exit status and `text` the message of Pacemaker's tools.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Version;
 use crate::{terms::CrmExit, xml::Element};
 
-/// A refused request; nothing was changed.
+/// A rejected request. The CIB is unchanged.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages are the documentation")]
 pub enum Error {
@@ -17,7 +17,7 @@ pub enum Error {
     #[error("{what} exists already; modify or replace it, or choose another id")]
     Exists {
         what: String,
-        /// The answer that tools print: what failed, with a copy of it.
+        /// The response that tools print, with a copy of the element that failed.
         failed: Element,
     },
     #[error(
@@ -39,7 +39,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The exit status of a tool whose request failed so. // rules/cluster §7
+    /// Returns the exit status that tools use for this error. // rules/cluster §7
     pub fn exit(&self) -> CrmExit {
         match self {
             Error::NoSuch(_) => CrmExit::NO_SUCH,
@@ -54,7 +54,7 @@ impl Error {
         }
     }
 
-    /// The short text of Pacemaker's tools.
+    /// Returns the short message that Pacemaker's tools print.
     pub fn text(&self) -> &'static str {
         match self {
             Error::NoSuch(_) => "No such device or address",
@@ -69,7 +69,7 @@ impl Error {
         }
     }
 
-    /// What a tool prints beside the message.
+    /// Returns the XML that tools print along with the message.
     pub fn answer(&self) -> Option<&Element> {
         match self {
             Error::Exists { failed, .. } => Some(failed),
@@ -78,21 +78,21 @@ impl Error {
     }
 }
 
-/// One place at which a document breaks the schema.
+/// A schema violation in a document.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
     /// The element's name.
     pub element: String,
-    /// Its id, if it has one.
+    /// The element's id, if it has one.
     pub id: Option<String>,
-    /// The line it began on where it was read; 0 if it was not.
+    /// The element's first line in the source; 0 if it was not parsed from text.
     pub line: u32,
-    /// What is wrong there, and what to do.
+    /// The problem and how to fix it.
     pub problem: String,
 }
 
 impl Violation {
-    /// A violation at this element.
+    /// Creates a violation at this element.
     pub fn at(element: &Element, problem: impl Into<String>) -> Self {
         Self {
             element: element.tag().into(),
@@ -117,7 +117,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// The first few, and how many more there are.
+/// Lists the first few violations and the number of remaining ones.
 fn list(violations: &[Violation]) -> String {
     const SHOWN: usize = 5;
     let mut out: Vec<String> = violations

@@ -1,16 +1,19 @@
-//! What a user is told of a change whom ACLs hold: nothing that a query would not tell. This is asked before a change goes to
-//! the log, and of a change that is only tried: what applying one does is the same on every node and does not change.
+//! Keeps the response to a write from revealing more to an ACL-restricted user than a query would.
+//! The check runs before a change is appended to the log, and for dry runs. Applying a log entry is
+//! unaffected and is the same on every node.
 //!
-//! Whether something was refused or had nothing to do would tell whether a guess was right: "set the password to X" changes
-//! nothing if it is X. So whatever is refused, or changes nothing, is answered from what its user sees.
+//! The difference between a rejection and a no-op could confirm a guess: "set the password to X"
+//! changes nothing if it is already X. Rejected and no-op writes are therefore answered from the
+//! user's redacted view.
 
 use super::{Cib, Command, Error, acl::Acl, apply, ops, patch, query};
 use crate::xml::Element;
 
-/// Whether a change is one for the log; else there is nothing to change, as far as its user may know.
+/// Whether the command must be appended to the log. `false` means that it is a no-op in the user's
+/// redacted view.
 ///
 /// # Errors
-/// Names the user and what he may not do.
+/// Names the user and the denied action.
 pub fn is_change(cib: &Cib, command: &Command) -> Result<bool, Error> {
     let Some(acl) = Acl::of(cib, &command.origin) else {
         return Ok(true);
@@ -21,7 +24,7 @@ pub fn is_change(cib: &Cib, command: &Command) -> Result<bool, Error> {
     let changes = would.preview.map(|it| !it.patch.changes.is_empty());
     match (&would.answer, changes) {
         (Err(Error::Denied { .. }), _) | (Ok(_), Some(false)) => {}
-        // It is allowed, or fails for a reason that has nothing to do with rights.
+        // The change is permitted, or fails for a reason unrelated to permissions.
         _ => return Ok(true),
     }
     let seen = acl.redact(cib.root())?;
@@ -34,10 +37,10 @@ pub fn is_change(cib: &Cib, command: &Command) -> Result<bool, Error> {
     Err(acl.denied("change what it may not read".into()))
 }
 
-/// What would come of a command: the answer to a query, or the CIB after a change, as far as its user may read it.
+/// Returns the query result, or the CIB that a write would produce, redacted for the user.
 ///
 /// # Errors
-/// As for the command itself.
+/// The same as for the command itself.
 pub fn preview(cib: &Cib, command: &Command) -> Result<Option<Element>, Error> {
     if !command.op.writes() {
         return query(cib, command);

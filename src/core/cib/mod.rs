@@ -1,7 +1,9 @@
-//! The cluster information base: configuration and status as one document with versions.
-//! Enters: `Command`s, each with who asked and when.
-//! Leaves: the next `Cib`, the answer, and the `Patch` between the two, the same on every node.
-//! May touch: nothing; pure.
+//! The cluster information base (CIB): configuration and status in one versioned document.
+//!
+//! Inputs: `Command`s, each with its origin and time.
+//! Outputs: the next `Cib`, the response, and the `Patch` between the two versions; identical on
+//! every node.
+//! Side effects: none.
 
 mod apply;
 mod command;
@@ -32,10 +34,10 @@ use crate::{
     xml::{Element, Limits, ReadError, digest, read},
 };
 
-/// The newest schema we know; configurations are written for it.
+/// The latest supported schema, used for new configurations.
 pub const SCHEMA: &str = "pacemaker-4.0";
 
-/// A CIB: one immutable document. A clone costs nothing, and shares everything with what came before it.
+/// An immutable CIB document. Clones are cheap and share their subtrees.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Cib {
@@ -43,17 +45,17 @@ pub struct Cib {
 }
 
 impl Cib {
-    /// From its `<cib>` element.
+    /// Wraps a `<cib>` element.
     pub fn new(root: Element) -> Self {
         Self { root }
     }
 
-    /// Reads one from text.
+    /// Parses a CIB from XML text.
     pub fn parse(text: impl AsRef<[u8]>, limits: &Limits) -> Result<Self, ReadError> {
         read::parse(text, limits).map(Self::new)
     }
 
-    /// One without any content.
+    /// Creates an empty CIB.
     pub fn empty() -> Self {
         let configuration = ["crm_config", "nodes", "resources", "constraints"]
             .into_iter()
@@ -76,7 +78,7 @@ impl Cib {
         &self.root
     }
 
-    /// The `<cib>` element, given away.
+    /// Consumes the CIB and returns the `<cib>` element.
     pub fn into_root(self) -> Element {
         self.root
     }
@@ -91,7 +93,8 @@ impl Cib {
         self.root.child("status")
     }
 
-    /// A section by name: `status`, `resources`, `constraints`, ...; the whole for other names.
+    /// Returns a section by name (`status`, `resources`, `constraints`, ...), or the whole document
+    /// for an unknown name.
     pub fn section(&self, name: &str) -> Option<&Element> {
         match sections::path(name) {
             Some(path) => self.root.descend(path),
@@ -99,12 +102,12 @@ impl Cib {
         }
     }
 
-    /// Its version; missing and unreadable counters are 0.
+    /// Returns the version. Missing or invalid counters are 0.
     pub fn version(&self) -> Version {
         Version::of(&self.root)
     }
 
-    /// The digest by which nodes compare their CIBs. Costs a walk over the whole document.
+    /// Computes the digest that nodes use to compare CIBs. Traverses the whole document.
     pub fn digest(&self) -> String {
         digest::v2(&self.root)
     }

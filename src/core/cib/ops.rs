@@ -1,4 +1,5 @@
-//! What each operation does to the document, before anything is counted or checked. // rules/cluster §2
+//! The effect of each operation on the document, before version updates and validation.
+//! // rules/cluster §2
 
 use std::collections::BTreeMap;
 
@@ -11,23 +12,23 @@ use crate::{
     xml::{Element, Node, XPath, digest, xpath::Match},
 };
 
-/// What an operation made of the document.
+/// The result of an operation.
 pub(super) struct Outcome {
     pub(super) root: Element,
     pub(super) answer: Option<Element>,
     pub(super) counters: Counters,
 }
 
-/// What becomes of the version counters.
+/// How to update the version counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Counters {
-    /// Counted up by what changed.
+    /// Increment according to what changed.
     Managed,
-    /// Counted up as for a change of configuration, whatever it was before.
+    /// Always increment as for a configuration change.
     Configuration,
-    /// As the operation left them: a copy of another node's CIB.
+    /// Leave unchanged, because the document is a copy of another node's CIB.
     AsReceived,
-    /// What a patch says they are after it.
+    /// Set to a patch's target version.
     Exactly(Version),
 }
 
@@ -216,8 +217,8 @@ fn modify(
         Some(path) => section_or_new(root, path),
         None => root,
     };
-    // What stands right below the section is by far the most frequent, and may be looked for first where the same
-    // cannot also stand deeper.
+    // Fast path: the match is usually a direct child of the section. Look there first for tags that
+    // cannot also occur deeper.
     let direct = |section: &Element| {
         let found = matches!(input.tag(), "node_state" | "tickets" | "node");
         let is_it = |n: &Node| n.as_element().is_some_and(|e| is_same(e, input));
@@ -242,7 +243,7 @@ fn merge_at(top: &mut Element, path: &[usize], input: &Element, flags: &Flags) {
     merge(found, input, flags);
 }
 
-/// Everything of the input into the target; nothing is removed. // rules/cluster §2.1
+/// Merges the input into the target without removing anything. // rules/cluster §2.1
 pub(super) fn merge(target: &mut Element, input: &Element, flags: &Flags) {
     for (name, value) in input.attrs() {
         let old = target.get(name).or(flags.from_zero.then_some("0"));
@@ -273,11 +274,12 @@ pub(super) fn merge(target: &mut Element, input: &Element, flags: &Flags) {
     }
 }
 
-/// Where the children of an element are, by name and id: a section may have thousands, and as many be merged into it.
+/// Index of child positions by tag and id. Both the section and the merged input may have thousands
+/// of children.
 struct Places(Option<BTreeMap<(String, String), usize>>);
 
 impl Places {
-    /// From so many on, looking at each child for each is slower.
+    /// Number of input children from which an index beats linear search.
     const MANY: usize = 16;
 
     fn of(target: &Element, input: &Element) -> Self {
@@ -293,7 +295,7 @@ impl Places {
         }))
     }
 
-    /// The child that this one is to be merged into.
+    /// Returns the position of the target's child that `child` merges into.
     fn of_counterpart(&self, target: &Element, child: &Element) -> Option<usize> {
         if let (Some(places), Some(id)) = (&self.0, child.id()) {
             return places.get(&(child.tag().into(), id.into())).copied();
@@ -310,7 +312,7 @@ impl Places {
         target.nodes().iter().position(is_it)
     }
 
-    /// This child is now the last one of the target.
+    /// Records that `child` was appended to the target.
     fn pushed(&mut self, target: &Element, child: &Element) {
         if let (Some(places), Some(id)) = (&mut self.0, child.id()) {
             let at = target.nodes().len() - 1;
@@ -319,7 +321,7 @@ impl Places {
     }
 }
 
-/// `NAME++` and `NAME+=N` of an attribute that is there already. // rules/cluster §2.2
+/// Expands `NAME++` and `NAME+=N` for an existing attribute. // rules/cluster §2.2
 fn expand(name: &str, value: &str, old: Option<&str>) -> Option<String> {
     let old = Score::parse(old?).unwrap_or_default();
     let step = match value.strip_prefix(name)? {
@@ -346,7 +348,7 @@ fn replace(
             .take(wanted)
             .map(|found| found.path)
             .collect();
-        // From the end, so that what is still to come keeps its place.
+        // Iterate in reverse so that the remaining paths stay valid.
         for path in paths.iter().rev() {
             let Some((index, parent)) = path.split_last() else {
                 return replace_whole(root, input, flags);
@@ -424,7 +426,7 @@ fn delete(root: &mut Element, target: &Target, input: &Element) {
     }
 }
 
-/// Removes the first element below that has all attributes of this one.
+/// Removes the first descendant that has all attributes of `like`.
 fn delete_like(top: &mut Element, like: &Element) {
     let fits = |e: &Element| {
         let has = |(name, value): (&str, &str)| {
@@ -498,7 +500,8 @@ fn patch(root: &mut Element, input: &Element) -> Result<Counters, Error> {
     Ok(counters)
 }
 
-/// The administrator's counter is raised, the others begin anew. // rules/cluster §1.2
+/// Upgrades the schema, increments `admin_epoch` and resets the other counters.
+/// // rules/cluster §1.2
 fn upgrade_all(root: &mut Element) -> Result<(), Error> {
     if upgrade::is_latest(root) {
         return Err(Error::AlreadyLatest);
@@ -528,7 +531,7 @@ fn select<'a>(root: &'a Element, xpath: &str) -> Result<Vec<Match<'a>>, Error> {
         .map_err(refused)
 }
 
-/// Names from the root to the section; none for the whole document.
+/// Returns the tags from the root to the section, or `None` for the whole document.
 fn section_path(target: &Target) -> Option<&'static [&'static str]> {
     match target {
         Target::Section(name) => sections::path(name),
@@ -536,7 +539,7 @@ fn section_path(target: &Target) -> Option<&'static [&'static str]> {
     }
 }
 
-/// If a whole CIB comes where a section is named, its section is meant.
+/// If the input is a whole CIB and a section is named, returns that section of the input.
 fn narrow<'a>(section: Option<&[&str]>, input: &'a Element) -> &'a Element {
     match section {
         Some(path) if input.is("cib") => input.descend(path).unwrap_or(input),
@@ -567,7 +570,7 @@ fn is_same(a: &Element, b: &Element) -> bool {
     a.is(b.tag()) && a.id() == b.id()
 }
 
-/// Where the first element is, in document order, that passes; the top itself included.
+/// Returns the path of the first matching element in document order, including `top` itself.
 fn find(top: &Element, passes: impl Fn(&Element) -> bool) -> Option<Vec<usize>> {
     if passes(top) {
         Some(Vec::new())

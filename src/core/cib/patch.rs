@@ -1,4 +1,5 @@
-//! The difference of two CIBs as a value, and as the XML that clients exchange (patch format 2). // rules/cluster §3
+//! The difference between two CIBs, as a value and as the XML that clients exchange (patch format
+//! 2). // rules/cluster §3
 
 mod diff;
 mod fit;
@@ -13,58 +14,58 @@ use crate::xml::{Element, Node, digest};
 
 pub use diff::{diff, diff_in_order};
 
-/// What leads from one CIB to the next.
+/// The changes from one CIB to the next.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Patch {
-    /// The version it was made for; none for a patch that fits any.
+    /// The version that the patch applies to; `None` for any version.
     pub source: Option<Version>,
-    /// The version after it.
+    /// The resulting version.
     pub target: Option<Version>,
-    /// What changed: deletions first, the others in document order.
+    /// The changes: deletions first, then the others in document order.
     pub changes: Vec<Change>,
-    /// The v2 digest of the result, if somebody took the trouble.
+    /// The v2 digest of the result, if computed.
     pub digest: Option<String>,
 }
 
-/// One change. Paths are absolute, with `[@id='...']` behind elements that have an id.
+/// One change. Paths are absolute, with `[@id='...']` after elements that have an id.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
-    /// An element (or comment) is new.
+    /// An element or comment was created.
     Create {
         /// The parent's path.
         path: String,
-        /// Its place among the parent's nodes.
+        /// The position among the parent's nodes.
         position: Option<usize>,
-        /// What is new.
+        /// The new node.
         node: Node,
     },
     /// Attributes changed.
     Modify {
         /// The element's path.
         path: String,
-        /// Names with their new values; none for those which are gone.
+        /// Attribute names and new values; `None` for removed attributes.
         attrs: Vec<(String, Option<String>)>,
-        /// The element afterwards, without what is inside.
+        /// The resulting element, without children.
         result: Element,
     },
-    /// An element (or comment) is gone.
+    /// An element or comment was deleted.
     Delete {
-        /// Its path; that of a comment ends in `comment`.
+        /// The node's path. A comment's path ends in `comment`.
         path: String,
-        /// The place of a comment among its siblings.
+        /// A comment's position among its siblings.
         position: Option<usize>,
     },
-    /// An element has another place among its siblings.
+    /// An element was moved among its siblings.
     Move {
         /// The element's path.
         path: String,
-        /// Its new place.
+        /// The new position.
         position: usize,
     },
 }
 
 impl Change {
-    /// The path it names: the parent's for a creation, else that of the element itself.
+    /// Returns the parent's path for a creation, otherwise the element's path.
     pub fn path(&self) -> &str {
         match self {
             Change::Create { path, .. }
@@ -76,14 +77,15 @@ impl Change {
 }
 
 impl Patch {
-    /// The patch with the digest of its result, for receivers that check it. Costs a walk over the document.
+    /// Adds the digest of the result, for receivers that verify it. Traverses the whole document.
     #[must_use]
     pub fn with_digest(mut self, result: &Element) -> Self {
         self.digest = Some(digest::v2(result));
         self
     }
 
-    /// The patch without versions, which fits whatever CIB has what it changes.
+    /// Removes the versions, so that the patch applies to any CIB that contains the changed
+    /// elements.
     #[must_use]
     pub fn without_versions(mut self) -> Self {
         self.source = None;
@@ -105,12 +107,12 @@ impl<'de> Deserialize<'de> for Patch {
     }
 }
 
-/// Indexes to the element that a path names, if it is there.
+/// Resolves a path to child indexes, if the element exists.
 pub(super) fn locate(root: &Element, path: &str) -> Option<Vec<usize>> {
     fit::locate(root, path).ok().flatten()
 }
 
-/// The path of an element whose parent has this path.
+/// Returns an element's path, given its parent's path.
 pub fn path_below(parent: &str, element: &Element) -> String {
     let mut path = String::with_capacity(parent.len() + element.tag().len() + 16);
     path.push_str(parent);

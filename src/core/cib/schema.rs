@@ -1,8 +1,8 @@
-//! What may appear where. A table says which attributes and children an element has and of what kind they are
-//! (`schema/table.rs`); what a table cannot say, this or that attribute, both or neither, is said here. Everything is
-//! reported at once, each with element, id, line and cure.
+//! Schema validation. `schema/table.rs` lists each element's attributes, their types and its
+//! children. Rules that a table cannot express, such as alternative or co-dependent attributes, are
+//! checked here. All violations are reported at once, each with element, id, line and remedy.
 //!
-//! The status section may hold anything: it is written by programs, and by newer ones too.
+//! The status section is not validated, because software writes it, including newer releases.
 
 mod rng;
 mod table;
@@ -17,19 +17,21 @@ use crate::{
 };
 use table::{Attribute, Kind, Rules};
 
-/// How exactly values are looked at. All members of a cluster refuse the same, so which it is follows from the cluster's level.
+/// Validation strictness. All members must reject the same changes, so the cluster level selects
+/// it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Measure {
-    /// Each must be of its kind: that of the first releases.
+    /// Every value must match its type, as in the first releases.
     Exact,
-    /// Where Pacemaker takes any text, so do we: what can't be read there is worth a warning, and counts as if it were not set.
+    /// Accepts any text where Pacemaker does. An unparsable value causes a warning and is treated
+    /// as unset.
     Lenient,
-    /// What Pacemaker's schema has against it, too: it lets through XPaths that nobody can read, blanks around a score, and a
-    /// resource that is bound to itself.
+    /// Rejects only what Pacemaker's schema also rejects. Allows invalid XPaths, whitespace around
+    /// a score, and constraints between a resource and itself.
     Common,
 }
 
-/// The schemas of which we know what they allow, in order.
+/// The known schema versions, in order.
 const SERIES: [(u32, &[u32]); 4] = [
     (1, &[0, 2, 3]),
     (2, &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10]),
@@ -37,7 +39,7 @@ const SERIES: [(u32, &[u32]); 4] = [
     (4, &[0]),
 ];
 
-/// The version that a schema's name stands for, if we know it.
+/// Parses a schema name into its version, if it is known.
 pub fn version(name: &str) -> Option<(u32, u32)> {
     let (major, minor) = name.strip_prefix("pacemaker-")?.split_once('.')?;
     let (major, minor) = (major.parse().ok()?, minor.parse().ok()?);
@@ -47,7 +49,7 @@ pub fn version(name: &str) -> Option<(u32, u32)> {
     known.then_some((major, minor))
 }
 
-/// The names of the schemas that we know, oldest first.
+/// Returns the known schema names, oldest first.
 pub fn names() -> impl Iterator<Item = String> {
     let all = SERIES
         .iter()
@@ -55,7 +57,7 @@ pub fn names() -> impl Iterator<Item = String> {
     all.map(|(major, minor)| format!("pacemaker-{major}.{minor}"))
 }
 
-/// What a schema allows, as RELAX NG; nothing if we don't know it.
+/// Returns a schema's RELAX NG grammar, or `None` if the schema is unknown.
 pub fn rng(name: &str) -> Option<String> {
     let name = if name == "pacemaker-next" {
         SCHEMA
@@ -65,8 +67,8 @@ pub fn rng(name: &str) -> Option<String> {
     version(name).map(rng::grammar)
 }
 
-/// The next newer schema than the one which a document names for which it is valid: people forget to change the name when
-/// they begin to use what is newer.
+/// Returns the oldest schema, newer than the declared one, under which the document is valid. Users
+/// often forget to update `validate-with` when they adopt newer syntax.
 pub fn next_fitting(root: &Element) -> Option<String> {
     let named = version(root.get("validate-with")?)?;
     let newer = names().filter(|name| version(name) > Some(named));
@@ -77,12 +79,12 @@ pub fn next_fitting(root: &Element) -> Option<String> {
     })
 }
 
-/// All that is wrong with a CIB; nothing if it asks not to be checked (`validate-with="none"`).
+/// Returns all schema violations; none if the CIB has `validate-with="none"`.
 pub fn check(cib: &Cib) -> Vec<Violation> {
     check_all(cib, true, Measure::Lenient)
 }
 
-/// Values that are allowed and can't be read: they count as if they were not set.
+/// Returns values that are allowed but unparsable. They are treated as unset.
 pub fn unreadable(cib: &Cib) -> Vec<Violation> {
     let wrong = check(cib);
     let mut found = check_all(cib, true, Measure::Exact);
@@ -90,7 +92,8 @@ pub fn unreadable(cib: &Cib) -> Vec<Violation> {
     found
 }
 
-/// The same without lines, which are not the same on every node: one read a file, the other a log.
+/// Returns all violations without line numbers, which differ between a node that read a file and
+/// one that read the log.
 pub fn check_replicated(cib: &Cib, measure: Measure) -> Vec<Violation> {
     let mut found = check_all(cib, false, measure);
     found.iter_mut().for_each(|violation| violation.line = 0);
@@ -135,14 +138,15 @@ struct Checker<'a> {
     rules: &'static table::Table,
     version: (u32, u32),
     measure: Measure,
-    /// Whether messages name lines.
+    /// Whether messages include line numbers.
     lines: bool,
-    /// Who has which id. Only looked up, never walked: what is said does not depend on an order. Whoever may write a part of
-    /// the CIB chooses ids, so how they are hashed is not to be guessed.
+    /// Elements by id. Never iterated, so the output does not depend on its order. Any user with
+    /// write access chooses ids, so the hasher is randomized.
     ids: IndexMap<&'a str, &'a Element, RandomState>,
-    /// Ids that are mere text to the schema, such as the numbers of nodes; a tag may name them, too.
+    /// Ids that the schema treats as plain text, such as node numbers. A tag may reference them
+    /// too.
     plain_ids: IndexSet<&'a str, RandomState>,
-    /// Element, attribute and what must have that id.
+    /// References to check: element, attribute and the expected kind of target.
     references: Vec<(&'a Element, &'static str, Referent)>,
     found: Vec<Violation>,
 }
@@ -159,7 +163,7 @@ enum Referent {
 
 impl<'a> Checker<'a> {
     fn report(&mut self, element: &Element, problem: impl Into<String>) {
-        // Enough to repair a document; a document of nothing but errors need not be answered in full.
+        // Enough to repair a document, while bounding the response for one that is all errors.
         const MOST: usize = 200;
         if self.found.len() < MOST {
             self.found.push(Violation::at(element, problem));
@@ -298,7 +302,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// A schema takes a number with blanks around it.
+    /// Pacemaker's schema accepts whitespace around a number.
     fn as_read<'b>(&self, value: &'b str) -> &'b str {
         match self.measure {
             Measure::Common => value.trim(),
@@ -357,7 +361,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// What depends on more than one attribute or child.
+    /// Checks rules that involve several attributes or children.
     fn combination(&mut self, element: &'a Element) {
         let has = |name: &str| element.has(name);
         let sets = element.child("resource_set").is_some();
@@ -467,7 +471,7 @@ impl<'a> Checker<'a> {
     }
 }
 
-/// A number with nothing behind it, or an infinity.
+/// Whether the value is an integer without a suffix, or an infinity.
 fn is_score(value: &str) -> bool {
     let number = value.strip_prefix(['+', '-']).unwrap_or(value);
     let digits = !number.is_empty() && number.bytes().all(|b| b.is_ascii_digit());

@@ -1,4 +1,4 @@
-//! The sections of a CIB and where they are. // rules/cluster §1.1
+//! CIB section names and paths. // rules/cluster §1.1
 
 const SECTIONS: [(&str, &[&str]); 12] = [
     ("configuration", &["configuration"]),
@@ -15,7 +15,7 @@ const SECTIONS: [(&str, &[&str]); 12] = [
     ("alerts", &["configuration", "alerts"]),
 ];
 
-/// Names from the root to the section; none for names that mean the whole document.
+/// Returns the tags from the root to the section, or `None` for names that mean the whole document.
 pub(super) fn path(name: &str) -> Option<&'static [&'static str]> {
     SECTIONS
         .iter()

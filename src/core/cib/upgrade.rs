@@ -1,5 +1,5 @@
-//! Configurations written for older schemas, brought to the newest one. Every step leaves alone what does not have the old
-//! feature, so a document that uses none of them only changes its `validate-with`. // rules/input §3
+//! Upgrades configurations from older schemas to the latest. Each step changes only obsolete
+//! syntax, so a document without any gets just a new `validate-with`. // rules/input §3
 
 mod to_four;
 mod to_three;
@@ -10,7 +10,8 @@ pub use to_three::option_today;
 use super::{Cib, SCHEMA, Violation, schema};
 use crate::xml::{Element, Node};
 
-/// The document for the newest schema; the very same if it is, or wants no schema.
+/// Upgrades a document to the latest schema. Returns it unchanged if it is current or has
+/// validation disabled.
 pub fn latest(root: &Element) -> Result<Element, Violation> {
     let name = schema_of(root);
     let version = match name {
@@ -41,7 +42,8 @@ pub fn latest(root: &Element) -> Result<Element, Violation> {
     Ok(new)
 }
 
-/// The schema that a document names. Generators of 2011 to 2015 write one that was never released: it is the one after it.
+/// Returns the schema that a document declares. Generators from 2011 to 2015 write the unreleased
+/// `pacemaker-1.1`, which is treated as its successor.
 pub fn schema_of(root: &Element) -> Option<&str> {
     match root.get("validate-with") {
         Some("pacemaker-1.1") => Some("pacemaker-1.2"),
@@ -49,8 +51,9 @@ pub fn schema_of(root: &Element) -> Option<&str> {
     }
 }
 
-/// The document to be checked: sections that are not written are empty, and an older one that is valid for its schema is what
-/// the newest would say. What is not valid stays as it was written, so that each line is found again.
+/// Prepares a document for checking. Missing sections are added, and a document that is valid under
+/// an older schema is upgraded. An invalid one is not upgraded, so that errors point to the
+/// original lines.
 pub fn to_check(root: &Element) -> Element {
     let mut whole = root.clone();
     for section in ["configuration", "status"] {
@@ -65,8 +68,8 @@ pub fn to_check(root: &Element) -> Element {
     }
 }
 
-/// A document whose configuration is older than the schema that it names, since nobody noted the one of its time. It is taken for one
-/// of the newest schema that allows it, and brought to today's.
+/// Upgrades a document whose configuration predates its declared schema because the original schema
+/// was not recorded. Assumes the newest schema under which it is valid.
 pub fn recalled(root: &Element) -> Element {
     let allowed = |root: &Element| schema::check(&Cib::new(root.clone())).is_empty();
     if allowed(root) {
@@ -83,18 +86,20 @@ pub fn recalled(root: &Element) -> Element {
     new.unwrap_or_else(|| root.clone())
 }
 
-/// What a document means today, for those who decide by it or explain it. A stored one keeps the schema that it names.
+/// Returns the document in current syntax, for scheduling and explanations. The stored document
+/// keeps its declared schema.
 pub fn understood(root: &Element) -> Element {
     let new = latest(root).unwrap_or_else(|_| root.clone());
     match new.get("validate-with") {
-        // An old way around trouble with schemas: nobody has looked at what is in there.
+        // Disabling validation is an old workaround for schema problems, so the content may use
+        // obsolete syntax.
         Some("none") => renamed(&new).unwrap_or(new),
         _ => new,
     }
 }
 
-/// Words of older schemas in a document of the newest one, put into today's: shells that are older than the schema write
-/// a `<master>` where it has a promotable `<clone>`. Nothing if there is nothing to put right.
+/// Converts obsolete syntax in a document that declares the latest schema: older shells write
+/// `<master>` for a promotable `<clone>`. Returns `None` if there is nothing to convert.
 pub fn todays_words(root: &Element) -> Option<Element> {
     if root.get("validate-with") != Some(SCHEMA) {
         return None;
@@ -116,7 +121,7 @@ fn renamed(root: &Element) -> Option<Element> {
     Some(new)
 }
 
-/// Whether there is anything newer for this document.
+/// Whether the document has no newer schema to upgrade to.
 pub fn is_latest(root: &Element) -> bool {
     matches!(
         root.get("validate-with"),
@@ -124,8 +129,8 @@ pub fn is_latest(root: &Element) -> bool {
     )
 }
 
-/// Calls `change` on every element below (not the top itself) for which `wanted` is true, inner ones first. What is not
-/// wanted, and has nothing wanted below, is not copied.
+/// Calls `change` on every descendant for which `wanted` is true, innermost first. Subtrees without
+/// a match are not copied.
 fn each(
     top: &mut Element,
     wanted: &dyn Fn(&Element) -> bool,
@@ -145,7 +150,7 @@ fn each(
     }
 }
 
-/// Removes every element below for which this is true.
+/// Removes every descendant that matches the predicate.
 fn remove(top: &mut Element, unwanted: &dyn Fn(&Element) -> bool) {
     if !top.descendants().skip(1).any(unwanted) {
         return;
@@ -158,7 +163,7 @@ fn remove(top: &mut Element, unwanted: &dyn Fn(&Element) -> bool) {
     }
 }
 
-/// The configuration's section of this name.
+/// Returns the named configuration section.
 fn section<'a>(root: &'a mut Element, name: &str) -> Option<&'a mut Element> {
     root.child_mut("configuration")?.child_mut(name)
 }
@@ -170,13 +175,13 @@ fn is_named(element: &Element, names: &[&str]) -> bool {
             .is_some_and(|name| names.contains(&name))
 }
 
-/// The pair of this name directly in a set.
+/// Returns the set's own `<nvpair>` with this name.
 fn pair<'a>(set: &'a Element, name: &str) -> Option<&'a Element> {
     set.children().find(|pair| is_named(pair, &[name]))
 }
 
-/// Puts a pair into the first set of this kind (one without a rule), which is made if there is none. A name that is there
-/// already keeps its value.
+/// Adds a pair to the first rule-less set with this tag, creating the set if needed. An existing
+/// name keeps its value.
 fn add_pair(parent: &mut Element, set_tag: &str, name: &str, value: &str) {
     let owner = parent.id().unwrap_or(parent.tag()).to_string();
     let plain = |e: &Element| e.is(set_tag) && e.child("rule").is_none() && !e.has("id-ref");
@@ -201,7 +206,7 @@ fn add_pair(parent: &mut Element, set_tag: &str, name: &str, value: &str) {
     }
 }
 
-/// Drops sets of pairs which have become empty.
+/// Removes empty name-value sets.
 fn drop_empty_sets(parent: &mut Element, tags: &[&str]) {
     parent.retain_children(|set| {
         !tags.contains(&set.tag()) || set.has_children() || set.has("id-ref")

@@ -1,4 +1,4 @@
-//! `admin_epoch.epoch.num_updates`: what an administrator, a change of configuration and any change count up.
+//! The CIB version, `admin_epoch.epoch.num_updates`.
 
 use std::fmt;
 
@@ -6,16 +6,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{terms::text, xml::Element};
 
-/// The version of a CIB; ordered by the first counter that differs.
+/// The version of a CIB, ordered lexicographically.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 pub struct Version {
-    /// Raised by an administrator who wants this CIB to win.
+    /// Incremented by an administrator to make this CIB take precedence.
     pub admin_epoch: i64,
-    /// Raised by a change of configuration.
+    /// Incremented by a configuration change.
     pub epoch: i64,
-    /// Raised by any other change.
+    /// Incremented by any other change.
     pub num_updates: i64,
 }
 
@@ -23,7 +23,7 @@ pub struct Version {
 pub(super) const COUNTERS: [&str; 3] = ["admin_epoch", "epoch", "num_updates"];
 
 impl Version {
-    /// The version in the attributes of this element.
+    /// Reads the version from an element's attributes.
     pub fn of(element: &Element) -> Self {
         let read = |name| element.get(name).and_then(text::integer).unwrap_or(0);
         let [admin_epoch, epoch, num_updates] = COUNTERS.map(read);

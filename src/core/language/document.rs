@@ -1,5 +1,6 @@
-//! A configuration as the objects that the language speaks of: groups name their members, which are objects themselves.
-//! All editing happens here, on the tree, so that what a statement does not mention stays as it was.
+//! A configuration viewed as crm shell objects. Groups reference their members, which are objects
+//! too. All editing happens on the XML tree, so content that a statement does not mention is
+//! preserved.
 
 mod delete;
 mod follow;
@@ -26,14 +27,14 @@ pub use follow::Followed;
 use places::Places;
 use tree::{merged, path_to, remove_resources, resources, store};
 
-/// How a statement meets an object that is there already.
+/// How a statement treats an existing object with the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// It must be new; options and nodes are merged.
+    /// The object must be new. Options and nodes are merged.
     Create,
-    /// It replaces the former version; options and nodes are merged.
+    /// Replaces the existing object. Options and nodes are merged.
     Update,
-    /// It is exactly what the statement says.
+    /// Replaces the existing object without merging.
     Define,
 }
 
@@ -47,14 +48,15 @@ pub struct Document {
     followed: Vec<Followed>,
 }
 
-/// What is said in one text holds together, in whatever order it is put in.
+/// Context shared by the statements of one input, so that their order does not matter.
 #[derive(Clone, Debug, Default)]
 struct Together {
-    /// Members of the collectives that it defines.
+    /// Members of the groups and clones that the input defines.
     members: BTreeMap<String, Vec<String>>,
-    /// Constraints that it defines: they name whom they mean.
+    /// Constraints that the input defines. These are never redirected to a new group or clone.
     constraints: BTreeSet<String>,
-    /// Whom all other constraints name. Who looked through them for each group of a large text would take minutes.
+    /// Resources referenced by all other constraints. Scanning these for each group of a large
+    /// input would take minutes.
     bound: BTreeSet<String>,
 }
 
@@ -78,7 +80,7 @@ impl Together {
         }
     }
 
-    /// Whether a collective loses this member by the same text.
+    /// Whether the same input removes this member from the collective.
     fn lets_go(&self, collective: &str, member: &str) -> bool {
         let members = self.members.get(collective);
         members.is_some_and(|members| !members.iter().any(|id| id == member))
@@ -90,7 +92,7 @@ pub(crate) fn is_resource(tag: &str) -> bool {
     matches!(tag, "primitive" | "group" | "clone" | "master" | "bundle")
 }
 
-/// Levels without a target, repeated for every node.
+/// Expands fencing levels without a target to one level per node.
 pub(crate) fn levels_for_all(topology: &Element, nodes: &[String]) -> Element {
     let mut out = Element::new("fencing-topology");
     let general = |level: &&Element| {
@@ -107,7 +109,7 @@ pub(crate) fn levels_for_all(topology: &Element, nodes: &[String]) -> Element {
 }
 
 impl Document {
-    /// Of the `configuration` element of a CIB.
+    /// Creates a document from a CIB's `configuration` element.
     pub fn new(configuration: Element) -> Self {
         let used = ids::used(&configuration);
         let places = Places::of(&configuration);
@@ -120,12 +122,12 @@ impl Document {
         }
     }
 
-    /// The constraints that went with their resource into a collective since this was asked last.
+    /// Takes the constraints that were redirected to a new collective since the last call.
     pub fn followed(&mut self) -> Vec<Followed> {
         std::mem::take(&mut self.followed)
     }
 
-    /// The element, with all changes.
+    /// Returns the `configuration` element, including all edits.
     pub fn configuration(&self) -> &Element {
         &self.configuration
     }
@@ -139,7 +141,7 @@ impl Document {
         names.map(str::to_owned).collect()
     }
 
-    /// Every object in the order in which it is shown: by kind, then by name.
+    /// Returns all objects in display order: by kind, then by name.
     pub fn objects(&self) -> Vec<(Place, &Element)> {
         let mut found = self.unsorted();
         found.sort_by_key(|(place, element)| {
@@ -159,7 +161,7 @@ impl Document {
         found
     }
 
-    /// The object of this name.
+    /// Finds an object by name.
     pub fn find(&self, id: &str) -> Option<(Place, &Element)> {
         self.configuration.children().find_map(|section| {
             if section.is("resources") {
@@ -180,7 +182,7 @@ impl Document {
         })
     }
 
-    /// The object of this name as a statement.
+    /// Prints the named object as a statement.
     pub fn text(&self, id: &str) -> Option<String> {
         let (place, element) = self.find(id)?;
         Some(print_object(
@@ -191,7 +193,7 @@ impl Document {
         ))
     }
 
-    /// The objects that `wanted` accepts as statements, one after the other.
+    /// Prints the objects that `wanted` accepts as statements.
     pub fn show(&self, wanted: impl Fn(Place, &Element) -> bool) -> String {
         let referenced = same::referenced(&self.configuration);
         let nodes = self.nodes();
@@ -204,7 +206,7 @@ impl Document {
             .collect()
     }
 
-    /// Put objects in, then see that everything they name exists.
+    /// Adds or updates objects, then checks that all their references resolve.
     pub fn put_all(&mut self, objects: Vec<Object>, mode: Mode) -> Result<(), SyntaxError> {
         let old = self.configuration.clone();
         let written = ids_of(&objects);
@@ -215,7 +217,7 @@ impl Document {
         Ok(())
     }
 
-    /// What is known of the configuration beside it, after it was changed as a whole.
+    /// Rebuilds the id set and the position index after a bulk change.
     fn look_again(&mut self) {
         self.used = ids::used(&self.configuration);
         self.places = Places::of(&self.configuration);
@@ -237,7 +239,7 @@ impl Document {
         if let Some(constraints) = self.configuration.child("constraints") {
             self.together.bound = follow::named(constraints, &self.together.constraints);
         }
-        // What others contain or name comes first, whatever the order of the statements.
+        // Add contained and referenced objects first, regardless of statement order.
         let (collective, plain): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| {
             object.place == Place::Resource
                 && object.element.children().any(|child| child.is(MEMBER))
@@ -282,7 +284,7 @@ impl Document {
         Ok(())
     }
 
-    /// Only these objects, and the parts of the configuration the language does not speak of.
+    /// Replaces all objects with these. Parts that the language cannot express are preserved.
     pub fn replace_all(&mut self, mut objects: Vec<Object>) -> Result<(), SyntaxError> {
         self.unmask(&mut objects)?;
         let old = self.clone();
@@ -290,14 +292,15 @@ impl Document {
         for section in self.configuration.children_mut() {
             section.clear();
         }
-        // Former versions lend their ids; members come from the new objects only.
+        // Reuse ids from the previous versions. Members come from the new objects only.
         let lent = objects.into_iter().map(|mut object| {
             if let Some((place, former)) = old.find(object.id())
                 && place == object.place
                 && former.is(object.element.tag())
             {
                 ids::adopt(&mut object.element, former);
-                // A node has the id that its cluster gave it, whatever another one called it.
+                // A node keeps the id assigned by this cluster, even if the input comes from
+                // another.
                 if place == Place::Node {
                     object.element.set("id", former.id().unwrap_or_default());
                 }
@@ -313,7 +316,7 @@ impl Document {
         Ok(())
     }
 
-    /// What `show` printed in place of secrets becomes the secrets again.
+    /// Restores the secrets that `show` printed as masks.
     fn unmask(&self, objects: &mut [Object]) -> Result<(), SyntaxError> {
         for object in objects
             .iter_mut()
@@ -328,7 +331,7 @@ impl Document {
         Ok(())
     }
 
-    /// Put one object in.
+    /// Adds or updates one object.
     pub fn put(&mut self, object: Object, mode: Mode) -> Result<(), SyntaxError> {
         if let Some(id) = ids::twice(&object.element) {
             let what = format!("{}: the id {id:?} stands there twice", object.id());
@@ -367,13 +370,13 @@ impl Document {
         }
     }
 
-    /// Give ids to an element's parts and let it be stored.
+    /// Generates missing ids in an element and passes it to `store`.
     fn named(
         &mut self,
         mut element: Element,
         store: impl FnOnce(&mut Element, &mut Places, Element),
     ) {
-        // What it brings first: a part that gets an id only now must not take one of those.
+        // Reserve the explicit ids first, so that generated ids do not collide with them.
         self.used.extend(ids::used(&element));
         ids::fill(&mut element, &mut self.used);
         store(&mut self.configuration, &mut self.places, element);
@@ -385,7 +388,7 @@ impl Document {
         }
     }
 
-    /// Refuse a name that is taken.
+    /// Rejects an id that is already in use.
     fn may_be_new(
         &self,
         object: &Object,
@@ -416,7 +419,7 @@ impl Document {
         let tag = object.place.section();
         let id = object.id().to_owned();
         let section = self.configuration.child(tag);
-        // The same name may be a user's and a group's.
+        // An ACL user and an ACL group may have the same name.
         let same_kind = |child: &Element| {
             child.id() == Some(&id)
                 && (object.place != Place::Acl || child.is(object.element.tag()))
@@ -546,7 +549,7 @@ impl Document {
         if former.is_none() {
             self.take_constraints(&taken, &id);
         }
-        // Members live in the object only from now on; those it no longer has stand alone.
+        // Move the members into the object. Removed members become top-level resources.
         self.take_out(&taken, &id);
         let path = self.places.path_to(self.resources(), &id);
         self.named(element, |configuration, places, element| {
@@ -570,7 +573,7 @@ impl Document {
         resources.expect("it was made when it was not there")
     }
 
-    /// Constraints of what a new collective takes in are about the collective.
+    /// Redirects the constraints on a new collective's members to the collective.
     fn take_constraints(&mut self, taken: &[String], collective: &str) {
         let Some(constraints) = self.configuration.child_mut("constraints") else {
             return;
@@ -590,7 +593,7 @@ impl Document {
         }
     }
 
-    /// Drops the resources of these ids wherever they are, except in the object `keep`.
+    /// Removes the resources with these ids everywhere except in the object `keep`.
     fn take_out(&mut self, ids: &[String], keep: &str) {
         for id in ids {
             let path = self.places.path_to(self.resources(), id);
@@ -612,7 +615,7 @@ impl Document {
         }
     }
 
-    /// A member of a collective, taken from where it is.
+    /// Looks up the resource that is to become a member of a collective.
     fn member(
         &self,
         resources: &Element,
@@ -656,7 +659,7 @@ impl Document {
     }
 }
 
-/// The ids that stand in a text, before any are made.
+/// Returns the explicit ids in the input, before any are generated.
 fn ids_of(objects: &[Object]) -> BTreeSet<String> {
     let used = objects.iter().map(|object| ids::used(&object.element));
     used.flatten().collect()
@@ -687,7 +690,7 @@ fn objects_in<'a>(section: &'a Element, found: &mut Vec<(Place, &'a Element)>) {
     }
 }
 
-/// In place of what stands there, or at the end.
+/// Replaces the node at this position, or appends the element.
 fn put_at(section: &mut Element, at: usize, element: Element) {
     match section.nodes_mut().get_mut(at) {
         Some(node) => *node = element.into(),
@@ -695,7 +698,7 @@ fn put_at(section: &mut Element, at: usize, element: Element) {
     }
 }
 
-/// A reference to nothing, with a name that was perhaps meant.
+/// Builds the error for a dangling reference, suggesting a similar name if there is one.
 fn dangling(message: &str, name: &str, span: &Range<usize>, known: &BTreeSet<&str>) -> SyntaxError {
     let error = SyntaxError::at(span.clone(), message);
     match super::error::meant(name, known.iter().copied()) {

@@ -1,23 +1,23 @@
-//! What is wrong with a line, which word it is, and what to write instead.
+//! Syntax errors with source spans and hints.
 
 use std::ops::Range;
 
 use thiserror::Error;
 
-/// A statement that can't be read: the message, the bytes of the wrong word in the source, and the cure.
+/// An invalid statement: the message, the byte range of the offending token, and a hint.
 #[derive(Clone, Debug, PartialEq, Error)]
 #[error("{message}")]
 pub struct SyntaxError {
-    /// What is wrong, naming the word.
+    /// The problem, naming the token.
     pub message: String,
-    /// Where in the source text.
+    /// Byte range in the source text.
     pub span: Range<usize>,
-    /// What to write instead.
+    /// A hint on how to fix the error.
     pub help: Option<String>,
 }
 
 impl SyntaxError {
-    /// An error at a place.
+    /// Creates an error at a span.
     pub fn at(span: Range<usize>, message: impl Into<String>) -> Self {
         SyntaxError {
             message: message.into(),
@@ -26,14 +26,15 @@ impl SyntaxError {
         }
     }
 
-    /// The same with its cure.
+    /// Adds a hint.
     pub fn cure(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
         self
     }
 }
 
-/// The word of `known` that was probably meant by `word`: one typing error away, or two in a long word.
+/// Returns the entry of `known` that `word` is probably a typo of: edit distance 1, or 2 for long
+/// words.
 pub fn meant<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let limit = match word.len() {
         0..=2 => 0,
@@ -48,7 +49,7 @@ pub fn meant<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option
         .map(|(_, candidate)| candidate)
 }
 
-/// Edits between two words, exchanged neighbours counting as one.
+/// Edit distance, with a transposition of adjacent characters counting as one edit.
 fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     let mut rows: Vec<Vec<usize>> = vec![(0..=b.len()).collect()];

@@ -1,5 +1,5 @@
-//! The ids nobody writes: `p-instance_attributes`, `p-instance_attributes-ip`, `p-monitor-10s`. A part that was there before
-//! keeps its id; a taken one gets `-0`, `-1`, ... behind it.
+//! Generated ids, such as `p-instance_attributes`, `p-instance_attributes-ip` and `p-monitor-10s`.
+//! Existing elements keep their ids. Collisions get the suffix `-0`, `-1`, ...
 
 use std::collections::BTreeSet;
 
@@ -7,18 +7,18 @@ use crate::xml::{Element, id_of};
 
 use super::parse::MEMBER;
 
-/// Elements whose id is somebody else's, or, a node's, from another space of names.
+/// Whether the element's id is a reference or, for a node, belongs to a separate namespace.
 fn refers(tag: &str) -> bool {
     matches!(tag, MEMBER | "resource_ref" | "obj_ref" | "role" | "node")
 }
 
-/// Every id in use below an element.
+/// Returns all ids defined in an element's subtree.
 pub(crate) fn used(element: &Element) -> BTreeSet<String> {
     let own = element.descendants().filter(|part| !refers(part.tag()));
     own.filter_map(Element::id).map(str::to_owned).collect()
 }
 
-/// An id that two parts of an object have, or a part and a member that it names.
+/// Returns an id that occurs twice among an object's elements and member references.
 pub(crate) fn twice(object: &Element) -> Option<&str> {
     let mut found = BTreeSet::new();
     object
@@ -28,7 +28,7 @@ pub(crate) fn twice(object: &Element) -> Option<&str> {
         .find(|id| !found.insert(*id))
 }
 
-/// Give ids to the parts of an object that have none.
+/// Generates ids for the object's elements that have none.
 pub(crate) fn fill(object: &mut Element, used: &mut BTreeSet<String>) {
     if object.is("fencing-topology") {
         for level in object.children_mut().filter(|level| !level.has("id")) {
@@ -45,7 +45,8 @@ pub(crate) fn fill(object: &mut Element, used: &mut BTreeSet<String>) {
     parts(object, &id, &id, used);
 }
 
-/// Name the children of `parent`, whose own id is `id`, within the object `of`.
+/// Generates ids for the children of `parent`, which has the id `id` and belongs to the object
+/// `of`.
 fn parts(parent: &mut Element, id: &str, of: &str, used: &mut BTreeSet<String>) {
     let mut recipients = 0;
     for (index, child) in parent.children_mut().enumerate() {
@@ -107,7 +108,7 @@ fn nested(tag: &str) -> bool {
     matches!(tag, "primitive" | "group" | "clone" | "master" | "template")
 }
 
-/// An id nobody has yet, as near to the wanted one as can be.
+/// Reserves the wanted id, adding a numeric suffix if it is taken.
 fn free(wanted: String, used: &mut BTreeSet<String>) -> String {
     let wanted = id_of(&wanted);
     let mut id = wanted.clone();
@@ -119,7 +120,7 @@ fn free(wanted: String, used: &mut BTreeSet<String>) -> String {
     id
 }
 
-/// Take over ids from the former version of an object for those parts that still stand for the same.
+/// Copies ids from the previous version of an object to the corresponding new elements.
 pub(crate) fn adopt(new: &mut Element, old: &Element) {
     let mut taken = BTreeSet::new();
     for child in new.children_mut() {
@@ -147,7 +148,7 @@ pub(crate) fn adopt(new: &mut Element, old: &Element) {
     }
 }
 
-/// Parts without a name of their own are matched by their order.
+/// Whether elements with this tag have no name and are matched by position.
 fn by_position(tag: &str) -> bool {
     !matches!(tag, "nvpair" | "op" | "fencing-level") && !nested(tag) && tag != MEMBER
 }

@@ -1,28 +1,29 @@
-//! Text into statements and words. A statement is a logical line: a backslash at the end of a line joins it with the
-//! next. Words are separated by blanks; quotes may stand anywhere in a word (`a="b c"`); within double quotes a
-//! backslash protects a quote or a backslash and is kept before anything else. `#` begins a comment only at the start of
-//! a line, because `#uname` is a word.
+//! Lexer that splits text into statements and words. A statement is a logical line: a trailing
+//! backslash joins it with the next. Words are separated by whitespace, and quotes may appear
+//! anywhere in a word (`a="b c"`). Inside double quotes a backslash escapes a quote or a backslash
+//! and is literal otherwise. `#` starts a comment only at the start of a line, because `#uname` is
+//! a word.
 
 use std::ops::Range;
 
 use super::error::SyntaxError;
 use crate::xml::forbidden;
 
-/// One word of a statement.
+/// One token of a statement.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Word {
-    /// Its text without quotes.
+    /// The text, without quotes.
     pub text: String,
-    /// Where it stands in the source.
+    /// Byte range in the source.
     pub span: Range<usize>,
-    /// Some of it was quoted.
+    /// Whether any part was quoted.
     pub quoted: bool,
-    /// Where in `text` the first unquoted `=` is.
+    /// Offset of the first unquoted `=` in `text`.
     equals: Option<usize>,
 }
 
 impl Word {
-    /// A word that was not read from a source.
+    /// Creates a word without a source location.
     pub fn bare(text: &str) -> Self {
         Word {
             text: text.to_owned(),
@@ -32,7 +33,7 @@ impl Word {
         }
     }
 
-    /// `name=value` taken apart.
+    /// Splits `name=value`.
     pub fn pair(&self) -> Option<(&str, &str)> {
         let at = self.equals.filter(|at| *at > 0)?;
         Some((&self.text[..at], &self.text[at + 1..]))
@@ -43,7 +44,7 @@ impl Word {
         !self.quoted && self.text == text
     }
 
-    /// A part of an unquoted word as a word of its own.
+    /// Returns a substring of an unquoted word as a new word.
     pub(crate) fn part(&self, from: usize, to: usize) -> Word {
         let text = self.text[from..to].to_owned();
         let equals = text.find('=');
@@ -64,17 +65,18 @@ impl Word {
 /// A logical line.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Statement {
-    /// Its words.
+    /// The tokens.
     pub words: Vec<Word>,
     /// Comment lines directly above it, without the `#`.
     pub comments: Vec<String>,
-    /// What follows the first word, joined lines as one, quotes untouched; `xml` statements need it.
+    /// The raw text after the first word, with continuation lines joined and quotes intact. Used by
+    /// `xml` statements.
     pub rest: String,
-    /// Where it stands in the source.
+    /// Byte range in the source.
     pub span: Range<usize>,
 }
 
-/// The statements of a text. Empty lines and comments that belong to nothing are dropped.
+/// Splits text into statements. Drops blank lines and comments that precede no statement.
 pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
     if let Some((at, c)) = forbidden(source) {
         let message = format!("the character U+{:04X} can't stand in a CIB", u32::from(c));
@@ -97,7 +99,7 @@ pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
         if trimmed.is_empty() {
             comments.clear();
         } else if trimmed.starts_with("##") {
-            // A heading, which people draw with more than one.
+            // A heading, written with several `#` characters.
             comments.push(trimmed.to_owned());
         } else if let Some(comment) = trimmed.strip_prefix('#') {
             comments.push(comment.trim().to_owned());
@@ -119,7 +121,7 @@ pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
     Ok(found)
 }
 
-/// Where the logical line that starts at `from` ends. A comment line is never continued.
+/// Returns the end of the logical line that starts at `from`. A comment line is never continued.
 fn logical_end(source: &str, from: usize) -> usize {
     let mut at = from;
     let comment = source[from..]
@@ -135,7 +137,7 @@ fn logical_end(source: &str, from: usize) -> usize {
     }
 }
 
-/// Joined lines without the backslashes at their ends.
+/// Joins continuation lines, removing the trailing backslashes.
 fn joined(text: &str) -> String {
     let lines: Vec<&str> = text
         .lines()
@@ -218,7 +220,7 @@ fn words(source: &str, range: Range<usize>) -> Result<Vec<Word>, SyntaxError> {
     Ok(found)
 }
 
-/// What XML 1.0 can hold ("Char").
+/// Whether the character matches the XML 1.0 `Char` production.
 fn fits_in_xml(c: char) -> bool {
     matches!(c, '\t' | '\n' | '\r' | ' '..='\u{FFFD}' | '\u{10000}'..)
 }

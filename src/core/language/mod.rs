@@ -1,7 +1,9 @@
-//! The crm shell's language: lines as administrators write them, and the same as CIB elements.
-//! Enters: text of statements; elements of a configuration.
-//! Leaves: `Object`s without generated ids, text as `crm configure show` prints it, errors with the span of the wrong word.
-//! May touch: nothing; pure.
+//! The crm shell configuration language: conversion between statements and CIB elements.
+//!
+//! Inputs: statement text; configuration elements.
+//! Outputs: `Object`s without generated ids, text as `crm configure show` prints it, and errors
+//! with source spans.
+//! Side effects: none.
 
 mod document;
 mod error;

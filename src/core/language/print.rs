@@ -1,5 +1,5 @@
-//! Elements as statements, the way `crm configure show` writes them. What the language can't say is written as `xml`, so
-//! that reading what was printed always brings back the same.
+//! Prints elements as statements, like `crm configure show`. Anything that the language cannot
+//! express is printed as `xml`, so the output always round-trips.
 
 mod parts;
 
@@ -19,7 +19,7 @@ use parts::{
 
 const BREAK: &str = " \\\n\t";
 
-/// One object. Ids of parts appear only where they are referenced.
+/// Prints one object. Ids of child elements appear only if they are referenced.
 pub fn print_object(
     place: Place,
     element: &Element,
@@ -51,7 +51,7 @@ fn comments(element: &Element) -> String {
     comments
         .map(|text| match text.trim() {
             heading if heading.starts_with("##") => format!("{heading}\n"),
-            // crmsh keeps the sign in the comment; read again, it is gone.
+            // crmsh stores the `#` in the comment. Strip it, as parsing does.
             text => match text.trim_start_matches(|c: char| c == '#' || c.is_whitespace()) {
                 "" => "#\n".to_owned(),
                 text => format!("# {text}\n"),
@@ -60,7 +60,7 @@ fn comments(element: &Element) -> String {
         .collect()
 }
 
-/// Whether the text says the same as the element.
+/// Whether the text parses back to an equivalent element.
 fn reads_back(
     text: &str,
     element: &Element,
@@ -88,7 +88,7 @@ fn reads_back(
     same(&read, &element, referenced)
 }
 
-/// Comments are printed above their object and read to its beginning.
+/// Moves comments to the front, as printing and parsing an object does.
 fn comments_first(element: &Element) -> Element {
     let mut element = element.clone();
     if element
@@ -103,7 +103,8 @@ fn comments_first(element: &Element) -> Element {
     element
 }
 
-/// As XML, with members of a collective as references: they are shown on their own.
+/// Prints an `xml` statement. Members of a collective become references, because they are shown
+/// separately.
 fn xml(element: &Element) -> String {
     let mut element = element.clone();
     for child in element
@@ -117,7 +118,7 @@ fn xml(element: &Element) -> String {
     format!("xml {}", lines.join(" \\\n"))
 }
 
-/// A value as it is written after `name=`: quoted unless it is plain.
+/// Formats the value in `name=value`, quoting it if necessary.
 pub fn value_text(value: &str) -> String {
     let plain = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | '.');
     if !value.is_empty() && value.chars().all(plain) {
@@ -140,7 +141,7 @@ fn quoted(value: &str) -> String {
     out
 }
 
-/// A word within a rule or another place where only blanks matter.
+/// Formats a word for a context, such as a rule, where only whitespace separates words.
 fn word(text: &str) -> String {
     let needs = text.is_empty()
         || text.contains(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '\\'));
@@ -285,7 +286,8 @@ impl Printer<'_> {
         self.set_with(set, keyword, false, out)
     }
 
-    /// A set, with its id where `shown` says so: crmsh makes ids of names, also of a node's that can't be one.
+    /// Prints a set, always with its id if `shown` is true. crmsh derives ids from names, even from
+    /// a node name that is not a valid id.
     fn set_with(&self, set: &Element, keyword: &str, shown: bool, out: &mut String) -> Option<()> {
         out.push_str(&format!("{BREAK}{keyword}"));
         if let Some(reference) = set.get("id-ref") {
@@ -310,7 +312,7 @@ impl Printer<'_> {
         Some(())
     }
 
-    /// A pair, with its id where another one refers to it.
+    /// Prints a pair, with its id if another pair references it.
     fn pair(&self, element: &Element) -> Option<String> {
         let text = pair(element)?;
         match element.id().filter(|id| self.referenced.contains(*id)) {
@@ -321,7 +323,7 @@ impl Printer<'_> {
 
     /// A set of options: one per line.
     fn options(&self, keyword: &str, set: &Element) -> Option<String> {
-        // crmsh reads no score here.
+        // crmsh does not accept a score here.
         if set.has("score") {
             return None;
         }
@@ -430,7 +432,7 @@ impl Printer<'_> {
         if let Some(text) = element.get("description") {
             out.push_str(&format!("{BREAK}description={}", value_text(text)));
         }
-        // What kind of container it is comes first, which crmsh needs to know a bundle by.
+        // Print the container type first; crmsh needs it to recognize a bundle.
         let mut children: Vec<&Element> = element.children().collect();
         children.sort_by_key(|child| match child.tag() {
             "docker" | "podman" | "rkt" => 0,
@@ -534,7 +536,7 @@ impl Printer<'_> {
                         };
                         self.set(set, keyword, &mut parts)?;
                     }
-                    // Sets of the alert that come later would be read as the recipient's.
+                    // Without braces, the alert's later sets would be parsed as the recipient's.
                     let followed = recipients.is_some()
                         && element
                             .children()

@@ -1,6 +1,6 @@
-//! Whether two versions of an object mean the same. What does not count, wherever two configurations are compared: the
-//! order of attributes, ids that nobody refers to, values that are the default, parts that are empty, and the order of
-//! parts of different kinds. The order of parts of one kind counts, as does that of members among themselves.
+//! Semantic comparison of configuration objects. It ignores attribute order, unreferenced ids,
+//! default values, empty sets, and the relative order of children with different tags. The order of
+//! children with the same tag, and of members, is significant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,17 +11,18 @@ use super::{
     parse::{MEMBER, Place},
 };
 
-/// Whether a statement would bring back this element.
+/// Whether two elements are semantically equal.
 pub(crate) fn same(a: &Element, b: &Element, referenced: &BTreeSet<String>) -> bool {
     plain(a, referenced, true) == plain(b, referenced, true)
 }
 
-/// What a part says, in a form that is equal for equal meanings.
+/// Returns the canonical form of a child element.
 pub(super) fn meaning(element: &Element, referenced: &BTreeSet<String>) -> String {
     plain(element, referenced, false)
 }
 
-/// The objects that are not the same in two configurations, one line each; the order of objects does not count.
+/// Lists the objects that differ between two configurations, one entry each. Object order is
+/// ignored.
 pub fn differences(old: &Element, new: &Element) -> Vec<String> {
     let mut named = referenced(old);
     named.extend(referenced(new));
@@ -41,7 +42,7 @@ pub fn differences(old: &Element, new: &Element) -> Vec<String> {
     found
 }
 
-/// Every object's meaning as text. An object that says nothing is as good as none.
+/// Returns the canonical form of every object. Empty option sets are omitted.
 fn texts(configuration: &Element, named: &BTreeSet<String>) -> BTreeMap<(Place, String), String> {
     let document = Document::new(configuration.clone());
     let mut found = BTreeMap::new();
@@ -70,7 +71,7 @@ fn texts(configuration: &Element, named: &BTreeSet<String>) -> BTreeMap<(Place, 
     found
 }
 
-/// The text of an element in a form that is equal for equal meanings.
+/// Returns an element's canonical form, which is equal for semantically equal elements.
 fn plain(element: &Element, referenced: &BTreeSet<String>, top: bool) -> String {
     let tag = element.tag();
     let mut attributes: Vec<(&str, &str)> = element
@@ -78,7 +79,7 @@ fn plain(element: &Element, referenced: &BTreeSet<String>, top: bool) -> String 
         .filter(|(name, value)| match *name {
             "id" => top || keeps_id(tag) || referenced.contains(*value),
             "boolean-op" => *value != "and",
-            // Words are compared as words unless one asks for more or less.
+            // String comparison is the default, except for ordering comparisons.
             "type" if tag == "expression" => {
                 *value != "string" || !matches!(element.get("operation"), Some("eq" | "ne"))
             }
@@ -91,7 +92,7 @@ fn plain(element: &Element, referenced: &BTreeSet<String>, top: bool) -> String 
     let mut parts: BTreeMap<&str, String> = BTreeMap::new();
     for node in element.nodes() {
         if let Some(comment) = node.as_comment() {
-            // crmsh keeps the sign that begins a comment in it.
+            // crmsh stores the leading `#` in the comment.
             let text = comment.trim_start_matches(|c: char| c == '#' || c.is_whitespace());
             let text = text.trim_end();
             out.push_str(&format!("<!--{text}-->"));
@@ -100,7 +101,7 @@ fn plain(element: &Element, referenced: &BTreeSet<String>, top: bool) -> String 
             continue;
         };
         if child.is(MEMBER) || super::document::is_resource(child.tag()) {
-            // Members are objects of their own.
+            // Members are separate objects.
             let member = format!("<{MEMBER} {:?}>", child.id());
             parts.entry(MEMBER).or_default().push_str(&member);
         } else if says_something(child, referenced) {
@@ -113,7 +114,7 @@ fn plain(element: &Element, referenced: &BTreeSet<String>, top: bool) -> String 
     out
 }
 
-/// A list without entries that nobody refers to says nothing.
+/// Whether an element is significant. An empty, unreferenced set is not.
 fn says_something(element: &Element, referenced: &BTreeSet<String>) -> bool {
     let list = matches!(
         element.tag(),
@@ -132,7 +133,7 @@ fn keeps_id(tag: &str) -> bool {
     )
 }
 
-/// The ids that an `id-ref` names.
+/// Returns the ids referenced by an `id-ref`.
 pub(crate) fn referenced(root: &Element) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let mut open = vec![root];

@@ -1,5 +1,5 @@
-//! Values that are not for every eye, told by their names: `show` prints a mask in their place, as crmsh does
-//! with its `obscure` patterns. Where a mask is read again it stands for the value that is there.
+//! Masks secret values, recognized by name. `show` prints a mask instead, as crmsh does with its
+//! `obscure` patterns. In input, a mask stands for the existing value.
 
 use std::sync::LazyLock;
 
@@ -8,29 +8,29 @@ use regex::Regex;
 
 use crate::xml::Element;
 
-/// What stands in place of a value.
+/// The text printed instead of a secret.
 pub const MASK: &str = "******";
 
-/// Parts of names whose values are secret whatever is said.
+/// Name fragments whose values are always secret.
 pub const WORDS: &str = "passw|secret|token|community|auth_pass";
 
 static SECRET: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(&format!("(?i){WORDS}")).ok());
 
-/// Which values are masked: those with secret names, and those that somebody asked for.
+/// Selects the values to mask: those with a secret name, and those matching additional patterns.
 #[derive(Debug, Default)]
 pub struct Secrets {
     more: Vec<Pattern>,
 }
 
 impl Secrets {
-    /// Names that this pattern of a shell fits are meant, too.
+    /// Also masks names that match this glob pattern.
     pub fn and(&mut self, glob: &str) -> Result<(), String> {
         let pattern = Pattern::new(glob).map_err(|error| format!("{glob:?}: {error}"))?;
         self.more.push(pattern);
         Ok(())
     }
 
-    /// Whether the value of this name is one of them.
+    /// Whether the value with this name is secret.
     pub fn are(&self, name: &str) -> bool {
         let case = MatchOptions {
             case_sensitive: false,
@@ -43,7 +43,8 @@ impl Secrets {
                 .any(|pattern| pattern.matches_with(name, case))
     }
 
-    /// The element, a configuration or a patch, with masks. A reference to a secret (`lrm://`) is none.
+    /// Returns a configuration or patch with secrets masked. References to secrets (`lrm://`) are
+    /// not masked.
     pub fn masked(&self, element: &Element) -> Element {
         let mut masked = element.clone();
         self.mask(&mut masked);
@@ -60,7 +61,7 @@ impl Secrets {
         if is_secret(element) {
             element.set("value", MASK);
         }
-        // In a patch the new value stands twice: as what is set, and in what comes of it.
+        // A patch contains the new value twice: in the change list and in the result.
         let result = element.child("change-result");
         if element.is("change") && result.is_some_and(|result| result.children().any(is_secret)) {
             let list = element.child_mut("change-list");
@@ -76,21 +77,22 @@ impl Secrets {
     }
 }
 
-/// Why a mask can't be read: this name has one for its value, and no value is known that it would stand for.
+/// Returns the error for a masked value whose original is unknown.
 pub fn unknown(name: &str) -> String {
     format!("{name} has a mask for its value, and what it hides is not known")
 }
 
-/// What helps against that.
+/// The hint for an unknown masked value.
 pub const CURE: &str = "give the value itself: show hides it, crm configure save FILE does not";
 
-/// Whether a mask stands in place of one of its values.
+/// Whether any value in the element is masked.
 pub fn has_mask(element: &Element) -> bool {
     element.get("value") == Some(MASK) || element.children().any(has_mask)
 }
 
-/// Put back what masks stand for: the value of the same id in the former version, and where nothing has an id (the language
-/// names none), the value of the same name there; the name of a value that is not known, or not for sure.
+/// Replaces masks with the values from the previous version, matched by id, or by name for pairs
+/// without an id (as parsed from the language). Fails with the name of a value that is unknown or
+/// ambiguous.
 pub fn unmask(element: &mut Element, former: Option<&Element>) -> Result<(), String> {
     if element.get("value") == Some(MASK)
         && let Some(name) = element.get("name").map(str::to_owned)
@@ -112,7 +114,7 @@ pub fn unmask(element: &mut Element, former: Option<&Element>) -> Result<(), Str
     children.try_for_each(|child| unmask(child, former))
 }
 
-/// The value of this name, if there is one and not two.
+/// Returns the value with this name, if it is unambiguous.
 fn only_value<'e>(element: &'e Element, name: &str) -> Option<&'e str> {
     let mut found = Vec::new();
     collect(element, name, &mut found);
@@ -146,7 +148,7 @@ mod tests {
         <nvpair id=\"f-3\" name=\"snmp_priv_password\" value=\"lrm://\"/></instance_attributes></primitive>";
 
     #[test]
-    fn a_mask_stands_for_the_value_and_is_read_as_it() {
+    fn mask_and_unmask_round_trip() {
         let fence = read(FENCE);
         let mut secrets = Secrets::default();
         assert!(secrets.are("auth_pass") && !secrets.are("passive"));
@@ -167,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patch_tells_no_secret_either() {
+    fn secrets_in_patches_are_masked() {
         let old = read(FENCE);
         let mut new = old.clone();
         let set = new.child_mut("instance_attributes").expect("there");
@@ -191,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mask_without_a_former_value_is_refused_by_name() {
+    fn mask_without_previous_value_is_rejected_by_name() {
         let mut new = Secrets::default().masked(&read(FENCE));
         assert_eq!(unmask(&mut new, None), Err("passwd".to_owned()));
         let other = read("<primitive id=\"f\"/>");

@@ -1,4 +1,4 @@
-//! What is written is read back, and reads as crmsh's.
+//! Round-trip and crmsh compatibility tests.
 
 use std::fmt::Write as _;
 
@@ -52,9 +52,9 @@ fn words() {
     assert_eq!(statements[1].comments, ["x"]);
 }
 
-/// XML has no two hyphens in a comment, people have whole lines of them; and of signs.
+/// XML forbids `--` in a comment, but users write whole lines of hyphens or `#` characters.
 #[test]
-fn comments_may_have_hyphens_and_signs() {
+fn comments_may_contain_hyphens_and_hashes() {
     for line in [
         "----- web servers ---",
         "a--b",
@@ -76,9 +76,9 @@ fn comments_may_have_hyphens_and_signs() {
     }
 }
 
-/// As Debian's crmsh 4.4.1 prints it; what it reads is `examples/written.crm`.
+/// The expected output is what Debian's crmsh 4.4.1 prints for `examples/written.crm`.
 #[test]
-fn shown_as_crmsh_shows_it() {
+fn show_output_matches_crmsh() {
     let shown = show(&load(include_str!("examples/written.crm")));
     assert_eq!(shown, include_str!("examples/shown.crm"));
     assert_eq!(show(&load(&shown)), shown);
@@ -91,7 +91,7 @@ fn generated_ids() {
 }
 
 #[test]
-fn what_no_cib_can_hold_is_refused_where_it_stands() {
+fn invalid_xml_characters_are_rejected_with_their_span() {
     for (text, at) in [
         ("primitive p Dummy params a=\u{7}", 27..28),
         ("# \u{0}\nprimitive p Dummy", 2..3),
@@ -148,7 +148,7 @@ fn wrong_words_are_named() {
 }
 
 #[test]
-fn names_that_make_the_same_id_get_two() {
+fn colliding_generated_ids_get_a_suffix() {
     let text =
         "property cib-bootstrap-options: a#b=1\nproperty cib-bootstrap-options: a`b=2 a#b=1\n";
     let printed = xml::write::pretty(load(text).configuration());
@@ -184,9 +184,10 @@ fn deleting_takes_what_hangs_on_it() {
     assert!(document.delete("a").is_err());
 }
 
-/// Every recorded configuration, printed and read, means the same; printed again it is the same text.
+/// Every recorded configuration is unchanged by printing and parsing, and prints the same text
+/// again.
 #[test]
-fn recorded_configurations_survive() {
+fn recorded_configurations_round_trip() {
     let Some(cases) = crate::graph::tests_support::recorded_cases() else {
         return;
     };
@@ -228,9 +229,9 @@ fn recorded_configurations_survive() {
     eprintln!("{read} configurations");
 }
 
-/// Parts in an order of their own, an empty list, words that are the default, a comment between objects.
+/// Covers unusual child order, an empty set, default values and a comment between objects.
 #[test]
-fn what_a_text_leaves_as_it_is_stays_as_it_was_written() {
+fn unchanged_objects_keep_their_original_xml() {
     let cib = r#"<configuration><crm_config><cluster_property_set id="none"/></crm_config><nodes/><resources>
         <group id="g"><primitive id="b" type="Dummy" provider="systole" class="ocf"><operations/><meta_attributes id="m">
         <nvpair value="1" id="p" name="priority"/></meta_attributes><instance_attributes id="i"><nvpair id="q" name="fake" value="x"/>
@@ -338,7 +339,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
 
     #[test]
-    fn printed_is_read_back(element in primitive()) {
+    fn printed_primitives_round_trip(element in primitive()) {
         let referenced = std::collections::BTreeSet::new();
         let printed = print_object(Place::Resource, &element, &referenced, &[]);
         let read = parse_all(&printed).expect("what we print is readable").remove(0);
@@ -346,7 +347,7 @@ proptest! {
     }
 
     #[test]
-    fn values_are_read_back(value in "[ -~\u{e4}\u{4e00}]{0,20}") {
+    fn values_round_trip(value in "[ -~\u{e4}\u{4e00}]{0,20}") {
         let printed = format!("primitive p Dummy params x={}", value_text(&value));
         let read = parse_all(&printed).expect("a value is readable").remove(0);
         let pair = read.element.child("instance_attributes").and_then(|set| set.child("nvpair"));
@@ -354,14 +355,15 @@ proptest! {
     }
 
     #[test]
-    fn no_text_makes_the_reader_stumble(text in "(primitive|location|order|rule|\\(|\\)|\\[|op|meta|[a-z]+=[a-z\"']*|inf:|[#$@:{} \\\\\n]|[a-z]+| )*") {
+    fn parser_does_not_panic(text in "(primitive|location|order|rule|\\(|\\)|\\[|op|meta|[a-z]+=[a-z\"']*|inf:|[#$@:{} \\\\\n]|[a-z]+| )*") {
         let _ = parse_all(&text);
     }
 }
 
-/// As crmsh's manual has it: one value for several, by its id; and an alert's attributes after what it selects.
+/// Examples from crmsh's manual: a value shared by id, and an alert's attributes after its
+/// selection.
 #[test]
-fn a_value_may_be_shared_and_an_alert_selects_before_its_attributes() {
+fn parses_shared_values_and_alert_attributes_after_select() {
     let text = "primitive app1 Dummy \\\n\tparams $app-dir:state=\"/run/a b\"\nprimitive app2 Dummy \\\n\tparams @app-dir:state";
     let document = load(text);
     let pair = document
@@ -379,9 +381,9 @@ fn a_value_may_be_shared_and_an_alert_selects_before_its_attributes() {
     );
 }
 
-/// crmsh does the same, and says which constraints it changed.
+/// crmsh does the same and reports the constraints that it changed.
 #[test]
-fn constraints_go_with_a_resource_into_a_new_collective() {
+fn constraints_are_redirected_to_a_new_collective() {
     let three = "primitive fs Dummy\nprimitive db Dummy\nprimitive app Dummy\n";
     let after = |constraints: &str, statement: &str| {
         let mut document = load(&format!("{three}{constraints}"));
@@ -416,7 +418,8 @@ fn constraints_go_with_a_resource_into_a_new_collective() {
         after("colocation c1 inf: fs db", "group g fs db"),
         told("", "c1 fs>g, c1 db>")
     );
-    // What the same text says of a member is meant so, and so is what was said after it had joined.
+    // A constraint on a member is kept if it is in the same input, or was added after the member
+    // joined.
     assert_eq!(
         after("", "group g fs db\nlocation l fs -inf: n2"),
         told("location l fs -inf: n2", "")
@@ -428,7 +431,7 @@ fn constraints_go_with_a_resource_into_a_new_collective() {
 }
 
 #[test]
-fn what_was_edited_together_holds_together() {
+fn members_can_move_between_collectives_in_one_edit() {
     let mut document = load(
         "primitive fs Dummy\nprimitive db Dummy\nprimitive app Dummy\nclone everywhere fs\ngroup service db app",
     );
@@ -446,7 +449,7 @@ fn what_was_edited_together_holds_together() {
 }
 
 #[test]
-fn a_right_holds_for_one_object_and_a_role_has_one_spelling() {
+fn permissions_are_split_per_object_and_roles_are_normalized() {
     let text = "primitive db Dummy\nclone c db meta promotable=true\nprimitive a Dummy\ncolocation x inf: a c:master\n\
                 role r deny ref:db tag:nvpair attr:value write meta:db:target-role ref:a";
     let document = load(text);
@@ -455,7 +458,7 @@ fn a_right_holds_for_one_object_and_a_role_has_one_spelling() {
         .filter(|part| part.is("acl_permission"))
         .map(Element::attr_count)
         .collect();
-    // Each has an id and a kind beside what it holds for.
+    // Each has an id and a kind in addition to its target.
     assert_eq!(rights, [3, 4, 3, 3]);
     assert!(show(&document).contains("c:Master"), "{}", show(&document));
 }

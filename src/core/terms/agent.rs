@@ -1,28 +1,29 @@
-//! `class:provider:type`: which agent runs a resource.
+//! Agent names: `class:provider:type`.
 
 use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-/// What an agent is, by its class however that is spelled: how it is found and called hangs on it. // rules/input §1.9
+/// An agent's standard, parsed case-insensitively from its class. It determines how the agent is
+/// found and invoked. // rules/input §1.9
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standard {
-    /// A program with parameters and a provider.
+    /// An OCF agent, with parameters and a provider.
     Ocf,
-    /// A unit.
+    /// A systemd unit.
     Systemd,
-    /// An init script, or a unit where there is none of that name.
+    /// An init script, or a systemd unit if no such script exists.
     Service,
     /// An init script.
     Lsb,
-    /// It fences nodes.
+    /// A fence agent.
     Stonith,
-    /// Nobody can run it.
+    /// An unsupported class.
     Unknown,
 }
 
 impl Standard {
-    /// That of a class.
+    /// Returns the standard for a class name.
     #[must_use]
     pub fn of(class: &str) -> Self {
         const CLASSES: [(&str, Standard); 5] = [
@@ -49,7 +50,7 @@ pub struct AgentName {
     pub kind: String,
 }
 
-/// Text that names no agent.
+/// Error for an invalid agent name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not an agent: write CLASS:TYPE, or ocf:PROVIDER:TYPE")]
 pub struct InvalidAgent {
@@ -66,7 +67,7 @@ impl AgentName {
         }
     }
 
-    /// What it is.
+    /// Returns the agent's standard.
     #[must_use]
     pub fn standard(&self) -> Standard {
         Standard::of(&self.class)
@@ -77,12 +78,12 @@ impl AgentName {
         self.standard() == Standard::Ocf
     }
 
-    /// Whether the class fences nodes.
+    /// Whether this is a fence agent.
     pub fn is_fencing(&self) -> bool {
         self.standard() == Standard::Stonith
     }
 
-    /// Whether it is no program but the connection to a remote or guest node. // rules/input §9.1
+    /// Whether this is the built-in connection to a remote or guest node. // rules/input §9.1
     pub fn is_connection(&self) -> bool {
         let provider = self.provider.as_deref().unwrap_or_default();
         self.standard() == Standard::Ocf
@@ -128,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn agents_read_and_write() {
+    fn agent_names_round_trip() {
         for text in [
             "ocf:heartbeat:Dummy",
             "systemd:nginx",

@@ -1,13 +1,13 @@
-//! How an expression of a rule compares an attribute with a value. // rules/input §5.2
+//! Comparison operators in rule expressions. // rules/input §5.2
 
 use std::cmp::Ordering;
 
 use super::words;
 
 words! {
-    /// What an expression asks of an attribute.
+    /// The operator of an attribute expression.
     Comparison,
-    /// What no rule knows: its expression never passes.
+    /// An unknown operator. The expression never passes.
     Unknown,
     Equal = "eq",
     Different = "ne",
@@ -15,14 +15,14 @@ words! {
     AtMost = "lte",
     Greater = "gt",
     AtLeast = "gte",
-    /// It has any value.
+    /// The attribute is set.
     Defined = "defined",
-    /// It has none.
+    /// The attribute is not set.
     NotDefined = "not_defined",
 }
 
 impl Comparison {
-    /// Those that need a value to compare with.
+    /// The operators that need a value to compare with.
     pub const WITH_VALUE: [Self; 6] = [
         Self::Less,
         Self::Greater,
@@ -32,7 +32,7 @@ impl Comparison {
         Self::Different,
     ];
 
-    /// Whether it asks which of two values is the greater one, so that both have to be there.
+    /// Whether this is an ordering comparison, which requires both values to be set.
     pub fn ranks(&self) -> bool {
         matches!(
             self,
@@ -40,7 +40,8 @@ impl Comparison {
         )
     }
 
-    /// Whether it passes where the attribute stands so to the value. Nothing for those that need none.
+    /// Evaluates the operator, given how the attribute compares to the value. Returns `None` for
+    /// operators that take no value.
     pub fn passes(&self, attribute: Ordering) -> Option<bool> {
         Some(match self {
             Self::Equal => attribute.is_eq(),

@@ -1,12 +1,12 @@
-//! Points in time and calendar arithmetic as the rules of a configuration need them: ISO 8601 in the forms that the
-//! field accepts, each value keeping the offset it was written with. No clock and no time zone data: what "now" is, and
-//! how far local time is from UTC, come in as values.
+//! Dates and calendar arithmetic for rules, in the ISO 8601 forms that Pacemaker accepts. Each
+//! value keeps its UTC offset. There is no clock or time zone data: callers pass in the current
+//! time and the local offset.
 
 use std::fmt;
 
 use super::text;
 
-/// A second in time, and the offset from UTC in which it was written. Ordered by the instant alone.
+/// An instant with one-second resolution and its UTC offset. Ordered by the instant only.
 #[derive(Debug, Clone, Copy)]
 pub struct DateTime {
     epoch_s: i64,
@@ -33,7 +33,7 @@ impl Ord for DateTime {
     }
 }
 
-/// Text that is not a point in time.
+/// Error for an invalid date.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not an ISO 8601 date")]
 pub struct InvalidDate {
@@ -57,7 +57,7 @@ pub struct Fields {
 }
 
 impl DateTime {
-    /// From seconds since 1970, in UTC.
+    /// Creates a UTC date from Unix seconds.
     pub fn from_epoch(epoch_s: i64) -> Self {
         Self {
             epoch_s,
@@ -70,18 +70,18 @@ impl DateTime {
         Self { offset_s, ..self }
     }
 
-    /// Seconds since 1970 UTC.
+    /// Returns the Unix time in seconds.
     pub fn epoch_s(self) -> i64 {
         self.epoch_s
     }
 
-    /// Seconds that its own clock is ahead of UTC.
+    /// Returns the offset from UTC in seconds.
     pub fn offset_s(self) -> i32 {
         self.offset_s
     }
 
-    /// Reads a date, a time or both. `now` gives today's date where only a time is written, and the offset of local time
-    /// where a time has none. // rules/input §6.1
+    /// Parses a date, a time or both. `now` supplies the date if only a time is given, and the
+    /// offset if the time has none. // rules/input §6.1
     pub fn parse(text: &str, now: DateTime) -> Result<Self, InvalidDate> {
         parse_date_time(text.trim(), now).ok_or_else(|| InvalidDate { text: text.into() })
     }
@@ -109,8 +109,8 @@ impl DateTime {
         }
     }
 
-    /// The date after this duration: years keep the day of the year as far as the year has it, months the day of the month as far as the month
-    /// has it. // rules/input §6.2
+    /// Adds a duration. Adding years keeps the day of the year and adding months keeps the day of
+    /// the month, each clamped to the last valid day. // rules/input §6.2
     pub fn plus(self, duration: &Duration) -> Self {
         let local = self.epoch_s.saturating_add(i64::from(self.offset_s));
         let mut days = local.div_euclid(86_400);
@@ -120,7 +120,7 @@ impl DateTime {
             let yearday = days - days_from_civil(year, 1, 1);
             let year = clamp_year(year.saturating_add(duration.years));
             let first = days_from_civil(year, 1, 1);
-            // The last day of a leap year is the last one of an ordinary year, too.
+            // Day 366 of a leap year maps to the last day of a common year.
             days = (first + yearday).min(days_from_civil(year + 1, 1, 1) - 1);
         }
         if duration.months != 0 {
@@ -226,7 +226,8 @@ impl Duration {
         }
     }
 
-    /// Reads `P...`; there must be at least one part, fractions are not known. A part may have a sign. // rules/input §6.3
+    /// Parses `P...`. At least one component is required. Components may be signed but not
+    /// fractional. // rules/input §6.3
     pub fn parse(text: &str) -> Option<Self> {
         let mut rest = text.strip_prefix('P')?;
         let mut out = Self::default();
@@ -259,7 +260,7 @@ impl Duration {
         (parts > 0).then_some(out)
     }
 
-    /// The same time backwards.
+    /// Returns the negated duration.
     #[must_use]
     pub fn negated(self) -> Self {
         Self {
@@ -287,7 +288,7 @@ impl Duration {
     }
 }
 
-/// Keeps arithmetic away from the ends of 64 bits; nobody schedules a hundred thousand years ahead.
+/// Clamps a value far beyond any realistic schedule, to avoid 64-bit overflow.
 fn clamp(value: i64) -> i64 {
     const BOUND: i64 = 1_000_000_000_000;
     value.clamp(-BOUND, BOUND)
@@ -336,7 +337,7 @@ fn parse_date(text: &str) -> Option<i64> {
             .filter(|d| (1..=days_in_month(year, month)).contains(d))?;
         Some(days_from_civil(year, month, day))
     };
-    // A year has at most four digits, and there is none before the first.
+    // Valid years are 1 to 9999.
     let number_of_year = |part: &str| number(part).filter(|year| (1..=9999).contains(year));
     let parts: Vec<&str> = text.split('-').collect();
     match parts[..] {
@@ -364,7 +365,7 @@ fn parse_date(text: &str) -> Option<i64> {
     }
 }
 
-/// This day at the time written, `text` being `H:M:S` or `HHMMSS` with an optional offset behind it.
+/// Combines a day with a time given as `H:M:S` or `HHMMSS`, optionally followed by an offset.
 fn at_time(days: i64, text: &str, local_offset_s: i32) -> Option<DateTime> {
     let end = text
         .bytes()
@@ -474,7 +475,7 @@ fn weekday_of(days: i64) -> u32 {
     u32::try_from((days + 3).rem_euclid(7) + 1).unwrap_or(1)
 }
 
-/// Week one holds the 4th of January.
+/// Week 1 is the week that contains January 4.
 fn monday_of_week_one(year: i64) -> i64 {
     let fourth = days_from_civil(year, 1, 4);
     fourth - i64::from(weekday_of(fourth)) + 1
@@ -504,7 +505,7 @@ mod tests {
     }
 
     #[test]
-    fn dates_in_all_forms() {
+    fn parses_all_date_formats() {
         for (text, epoch_s) in [
             ("2026-11-21", 1_795_219_200),
             ("20261121", 1_795_219_200),
@@ -568,7 +569,7 @@ mod tests {
     }
 
     #[test]
-    fn months_keep_the_day_as_far_as_there_is_one() {
+    fn adding_months_clamps_the_day() {
         let january = DateTime::from_epoch(parse("2026-01-31").unwrap());
         let month = Duration {
             months: 1,
@@ -592,7 +593,7 @@ mod tests {
     }
 
     #[test]
-    fn no_text_is_too_strange() {
+    fn malformed_input_does_not_panic() {
         for text in [
             "é",
             "ééééé",

@@ -1,23 +1,23 @@
-//! The shared disks by which a node can be fenced, under the names that are written on them.
+//! The shared SBD disks through which a node can be fenced, identified by their header UUIDs.
 
 use std::fmt;
 use std::str::FromStr;
 
 use uuid::Uuid;
 
-/// A node reads its orders from at most so many disks.
+/// Maximum number of disks that a node watches.
 const MOST: usize = 3;
 
-/// Disks on which a node obeys its slot, by the UUID in their headers: a path may mean another disk on each node. Empty for a
-/// node that obeys none.
+/// The disks on which a node watches its slot, by header UUID, because a path may name a different
+/// disk on each node. Empty if the node watches none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Disks([Uuid; MOST]);
 
 impl Disks {
-    /// Those of a node that obeys none.
+    /// The empty set.
     pub const NONE: Self = Self([Uuid::nil(); MOST]);
 
-    /// The disks of a node; none for one that it has never been able to read.
+    /// Creates the set. `None` stands for a disk that the node has never been able to read.
     pub fn new(all: impl IntoIterator<Item = Option<Uuid>>) -> Self {
         let Self(mut disks) = Self::NONE;
         let known = all.into_iter().map(|id| id.unwrap_or(Uuid::max()));
@@ -29,24 +29,24 @@ impl Disks {
         Self(disks)
     }
 
-    /// How many there are.
+    /// Returns the number of disks.
     pub fn count(&self) -> usize {
         self.all().count()
     }
 
-    /// Whether it obeys none.
+    /// Whether the node watches no disks.
     pub fn is_empty(&self) -> bool {
         self.count() == 0
     }
 
-    /// Their names; none for one that it has never been able to read.
+    /// Returns the UUIDs, with `None` for a disk that the node has never been able to read.
     pub fn all(&self) -> impl Iterator<Item = Option<Uuid>> {
         let there = self.0.into_iter().filter(|id| !id.is_nil());
         there.map(|id| Some(id).filter(|id| !id.is_max()))
     }
 }
 
-/// As the status section has it: separated by commas, `?` for an unknown one.
+/// The status section format: comma-separated, with `?` for an unknown UUID.
 impl fmt::Display for Disks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = self
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again_whatever_the_order() {
+    fn round_trips_regardless_of_order() {
         let (a, b) = (Uuid::from_u128(1), Uuid::from_u128(2));
         let disks = Disks::new([Some(a), None, Some(b)]);
         assert_eq!(disks, Disks::new([Some(b), Some(a), None]));

@@ -1,34 +1,35 @@
-//! Files as people saved them. Editors on Windows put a mark first, PowerShell writes UTF-16, an old CIB names Latin-1 in its first
-//! line, and a comment in a file of 2012 holds an umlaut that is no UTF-8. All of this is text.
+//! Detects and decodes the encoding of input files. Windows editors add a byte order mark,
+//! PowerShell writes UTF-16, old CIBs declare Latin-1, and old comments may contain undeclared
+//! Latin-1 characters. All of these are accepted.
 
 use std::borrow::Cow;
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
-/// A file's text. An XML declaration in it names no other encoding any more.
+/// A decoded file. Any XML declaration of another encoding is rewritten to UTF-8.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Written<'a> {
     /// The text, without a byte order mark.
     pub text: Cow<'a, str>,
-    /// The first line that is no UTF-8, if nothing in the file said what it is: it was read as Latin-1.
+    /// The first line with invalid UTF-8, if the file declared no encoding and was read as Latin-1.
     pub guessed_from_line: Option<usize>,
 }
 
-/// Why bytes are no text.
+/// Error for input that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Illegible {
-    /// There are bytes that no text has.
+    /// The input is binary.
     #[error("line {0}: this is not text")]
     Binary(usize),
-    /// The file is not what its mark or its first line says.
+    /// The content does not match its byte order mark or declaration.
     #[error("the file says that it is {0}, which it is not")]
     Wrong(&'static str),
-    /// The first line names an encoding that nobody here knows.
+    /// The XML declaration names an unsupported encoding.
     #[error("the encoding {0} is not known; convert the file to UTF-8")]
     Unknown(String),
 }
 
-/// What a file says.
+/// Decodes a file's content.
 pub fn read(bytes: &[u8]) -> Result<Written<'_>, Illegible> {
     let known = |text| Written {
         text,
@@ -37,7 +38,7 @@ pub fn read(bytes: &[u8]) -> Result<Written<'_>, Illegible> {
     if let Some((encoding, mark)) = Encoding::for_bom(bytes) {
         return decoded(encoding, &bytes[mark..]).map(known);
     }
-    // The first character of any of our files is ASCII.
+    // All supported files start with an ASCII character.
     match bytes {
         [0, a, 0, b, ..] if *a > 0 && *b > 0 => return decoded(UTF_16BE, bytes).map(known),
         [a, 0, b, 0, ..] if *a > 0 && *b > 0 => return decoded(UTF_16LE, bytes).map(known),
@@ -46,7 +47,7 @@ pub fn read(bytes: &[u8]) -> Result<Written<'_>, Illegible> {
     if let Some(label) = declared(bytes) {
         let encoding = Encoding::for_label(label.as_bytes())
             .ok_or_else(|| Illegible::Unknown(label.to_owned()))?;
-        // Who could read the declaration byte by byte has no UTF-16 before him.
+        // If the declaration was readable byte by byte, the file is not UTF-16.
         if ![UTF_8, UTF_16LE, UTF_16BE].contains(&encoding) {
             return decoded(encoding, bytes).map(known);
         }
@@ -68,7 +69,7 @@ fn decoded<'a>(encoding: &'static Encoding, bytes: &'a [u8]) -> Result<Cow<'a, s
     let text = encoding
         .decode_without_bom_handling_and_without_replacement(bytes)
         .ok_or(Illegible::Wrong(encoding.name()))?;
-    // The text is converted now; who reads the declaration again must not convert it twice.
+    // Rewrite the declaration so that a later reader does not convert the text again.
     let other = declared(text.as_bytes())
         .filter(|label| Encoding::for_label(label.as_bytes()) != Some(UTF_8));
     let Some(place) =
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_text_however_it_was_saved() {
+    fn all_encodings_decode_to_the_same_text() {
         let text = "# für lb1\nprimitive vip";
         let latin: Vec<u8> = text.chars().map(|c| c as u8).collect();
         let marked = format!("\u{feff}{text}");
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_declaration_is_obeyed_once() {
+    fn declared_encoding_is_applied_once() {
         let bytes = b"<?xml version='1.0' encoding='ISO-8859-1'?><a b='\xfc'/>";
         let first = read(bytes).expect("text").text.into_owned();
         assert_eq!(first, "<?xml version='1.0' encoding='UTF-8'?><a b='ü'/>");
@@ -132,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_refused() {
+    fn binary_input_is_rejected() {
         assert_eq!(read(b"ab\n\xff\x00\x01cd"), Err(Illegible::Binary(2)));
         assert_eq!(read(b"\xef\xbb\xbf\xff"), Err(Illegible::Wrong("UTF-8")));
     }

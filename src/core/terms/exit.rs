@@ -1,4 +1,4 @@
-//! Exit statuses: of agents, of executions, of tools, with the texts that people know.
+//! Agent exit statuses, execution statuses and tool exit statuses, with Pacemaker's descriptions.
 
 use std::fmt;
 
@@ -23,12 +23,12 @@ impl OcfExit {
     pub const FAILED_PROMOTED: OcfExit = OcfExit(9);
     pub const DEGRADED: OcfExit = OcfExit(190);
     pub const DEGRADED_PROMOTED: OcfExit = OcfExit(191);
-    /// What a pending execution is recorded with.
+    /// The exit status recorded for a pending execution.
     pub const PENDING: OcfExit = OcfExit(193);
 }
 
 impl OcfExit {
-    /// Degraded counts as running (or promoted).
+    /// Maps a degraded status to running or promoted.
     pub fn effective(self) -> OcfExit {
         match self {
             Self::DEGRADED => Self::OK,
@@ -55,7 +55,7 @@ impl From<i32> for OcfExit {
     }
 }
 
-/// How an execution went, apart from the agent's exit status (`op-status`).
+/// The execution status (`op-status`), as distinct from the agent's exit status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names are the documentation")]
 pub enum ExecStatus {
@@ -96,7 +96,7 @@ impl ExecStatus {
         self as i32 - 1
     }
 
-    /// From the number, if it is one we know.
+    /// Converts a status code, if it is known.
     pub fn from_code(code: i32) -> Option<Self> {
         let index = usize::try_from(code.checked_add(1)?).ok()?;
         STATUSES.get(index).map(|(status, _)| *status)
@@ -159,7 +159,7 @@ impl CrmExit {
 }
 
 impl CrmExit {
-    /// What it means.
+    /// Returns the description.
     pub fn text(self) -> &'static str {
         exit_text(self.0)
     }

@@ -1,22 +1,22 @@
-//! What a fence device does to a node.
+//! Fencing actions.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// What is done to a node.
+/// The action that a fence device performs on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum FenceAction {
     /// Power off.
     Off,
     /// Power off and on.
     Reboot,
-    /// Power on, or let it back in: unfencing.
+    /// Power on or restore access (unfencing).
     On,
 }
 
 impl FenceAction {
-    /// The word for agents and displays.
+    /// Returns the action name for agents and output.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -26,7 +26,7 @@ impl FenceAction {
         }
     }
 
-    /// From a word; `poweroff` is an old one.
+    /// Parses an action name. `poweroff` is a legacy alias of `off`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         match text.to_ascii_lowercase().as_str() {
@@ -37,7 +37,7 @@ impl FenceAction {
         }
     }
 
-    /// Whether the node is dead afterwards, or was.
+    /// Whether the action stops the node, at least temporarily.
     #[must_use]
     pub fn kills(self) -> bool {
         match self {

@@ -1,5 +1,5 @@
-//! Names and keys: of nodes, resources, operations and transitions. A key is read and written here alone, since
-//! its parts may themselves contain the separator.
+//! Names and keys of nodes, resources, operations and transitions. Keys are parsed and formatted
+//! only here, because their parts may contain the separator.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -83,18 +83,19 @@ name! {
 }
 
 name! {
-    /// The id of a resource; for an instance of a clone with `:N` behind it.
+    /// The id of a resource, with the suffix `:N` for a clone instance.
     RscId
 }
 
-/// The number of a node: its member id in Raft and the `id` of its entry in the CIB; small and never reused.
+/// A node's Raft member id, which is also the `id` of its CIB entry. Ids are small and never
+/// reused.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 #[serde(transparent)]
 pub struct NodeId(pub u32);
 
-/// openraft's test suite for stores makes up node ids from 64 bits.
+/// openraft's storage test suite creates node ids from `u64`.
 #[cfg(any(debug_assertions, feature = "simulation"))]
 impl From<u64> for NodeId {
     fn from(id: u64) -> Self {
@@ -122,7 +123,7 @@ impl FromStr for NodeId {
     }
 }
 
-/// A Raft term: orders of an older one are refused.
+/// A Raft term. Commands from an older term are rejected.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -135,7 +136,7 @@ impl fmt::Display for Term {
     }
 }
 
-/// A key that does not have the parts it must have.
+/// Error for a malformed key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not a {what}")]
 pub struct InvalidKey {
@@ -143,14 +144,14 @@ pub struct InvalidKey {
     text: String,
 }
 
-/// `RSC_TASK_INTERVAL`: which operation of which resource. // rules/input §1.8
+/// An operation key, `RSC_TASK_INTERVAL`. // rules/input §1.8
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct OpKey {
     /// The resource.
     pub rsc: RscId,
-    /// What is done: `start`, `monitor`, `pre_notify_start`, ...
+    /// The action: `start`, `monitor`, `pre_notify_start`, ...
     pub task: Verb,
-    /// 0 for an action that is done once.
+    /// The interval; 0 for a non-recurring action.
     pub interval_ms: u64,
 }
 
@@ -164,7 +165,7 @@ impl OpKey {
         }
     }
 
-    /// Whether it only looks, once, what is so.
+    /// Whether this is a probe, that is, a non-recurring monitor.
     pub fn is_probe(&self) -> bool {
         self.task == Verb::Monitor && self.interval_ms == 0
     }
@@ -180,7 +181,7 @@ impl FromStr for OpKey {
     type Err = InvalidKey;
 
     fn from_str(text: &str) -> Result<Self, InvalidKey> {
-        // A notification's task has words before the last two, and migrations are two words.
+        // Notification and migration task names contain underscores themselves.
         const BEFORE: [&str; 4] = [
             "_confirmed-pre_notify",
             "_confirmed-post_notify",
@@ -229,21 +230,22 @@ fn strip_instance(text: &str) -> &str {
     }
 }
 
-/// `ACTION:TRANSITION:TARGETRC:UUID`: which action of which transition asked for an execution.
+/// A transition key, `ACTION:TRANSITION:TARGETRC:UUID`. Identifies the transition action that
+/// requested an execution.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TransitionKey {
     /// Number of the action in its graph; the call id for executions outside a graph.
     pub action: i64,
     /// Number of the graph; -1 for executions outside one.
     pub transition: i64,
-    /// The exit status that counts as success.
+    /// The expected exit status.
     pub target_rc: i32,
-    /// Whose graph.
+    /// UUID of the DC that owns the graph.
     pub uuid: String,
 }
 
 impl TransitionKey {
-    /// What every part reads as when the text is not a key.
+    /// Returns the placeholder for an unparsable key.
     pub fn unreadable() -> Self {
         Self {
             action: -1,
@@ -283,14 +285,14 @@ impl FromStr for TransitionKey {
     }
 }
 
-/// `STATUS:RC;KEY`: how an execution ended, and who asked for it.
+/// The transition magic, `STATUS:RC;KEY`: an execution's result and its transition key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TransitionMagic {
     /// Execution status (see `ExecStatus`).
     pub status: i32,
     /// Exit status.
     pub rc: i32,
-    /// Who asked.
+    /// The transition key.
     pub key: TransitionKey,
 }
 
@@ -323,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operation_keys_survive_underscores() {
+    fn operation_keys_with_underscores_round_trip() {
         for (text, rsc, task, interval) in [
             ("my_rsc_monitor_10000", "my_rsc", "monitor", 10_000),
             ("r_migrate_to_0", "r", "migrate_to", 0),
@@ -370,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn transition_magic_reads_and_writes() {
+    fn transition_magic_round_trips() {
         let text = "0:7;12:-1:7:0f0e-x";
         let magic: TransitionMagic = text.parse().unwrap();
         assert_eq!(

@@ -1,7 +1,8 @@
-//! The field's words as types.
-//! Enters: text of attributes, options and arguments.
-//! Leaves: parsed values with one meaning each.
-//! May touch: nothing; pure.
+//! Basic domain types.
+//!
+//! Inputs: text of attributes, options and arguments.
+//! Outputs: parsed, unambiguous values.
+//! Side effects: none.
 
 mod agent;
 mod comparison;
@@ -32,5 +33,5 @@ pub use text::Str;
 pub use verb::Verb;
 pub(crate) use verb::words;
 
-/// The feature set we speak (`crm_feature_set`): that of Pacemaker 3.0.
+/// The supported feature set (`crm_feature_set`), that of Pacemaker 3.0.
 pub const FEATURE_SET: &str = "3.20.5";

@@ -1,18 +1,21 @@
-//! What a node does without a lease: said by the node, judged by its leader, written to the CIB.
+//! A node's lease-expiry policy. The node declares it, the leader evaluates it, and it is recorded
+//! in the CIB.
 
 use serde::{Deserialize, Serialize};
 
 use super::Disks;
 
-/// What a node does when its lease runs out, in its own words.
+/// What a node declares it will do when its run lease expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pledge {
-    /// It stops what it runs. False while its `no-quorum-policy` lets it go on.
+    /// Whether the node stops its resources. False while its `no-quorum-policy` allows it to
+    /// continue.
     pub lets_go: bool,
-    /// If it has not, its watchdog resets it after so many milliseconds more; 0 when it has none.
+    /// Additional milliseconds until the watchdog resets a node that has not stopped its resources;
+    /// 0 if it has no watchdog.
     pub watchdog_ms: u64,
-    /// Whoever writes an order for it on these disks ends it: its guard obeys its slot there. What older releases understand has
-    /// no place for them, and says by that that it obeys none.
+    /// The disks on which the node's guard watches its slot, so that a poison pill fences it. The
+    /// encoding used by older releases omits this field, which means no disks.
     #[serde(skip)]
     pub disks: Disks,
 }

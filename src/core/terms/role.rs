@@ -1,29 +1,29 @@
-//! The roles a resource can be in, in the order in which they are compared.
+//! Resource roles and their ordering.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Role of a resource; later variants are "more" than earlier ones. // rules/input §1.7
+/// A resource role. Later variants compare greater than earlier ones. // rules/input §1.7
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 pub enum Role {
-    /// Not known, not given.
+    /// Unknown or unspecified.
     #[default]
     Unknown,
     /// Not running.
     Stopped,
     /// Running.
     Started,
-    /// Running, of a promotable clone, not promoted.
+    /// A running, unpromoted instance of a promotable clone.
     Unpromoted,
     /// Running and promoted.
     Promoted,
 }
 
 impl Role {
-    /// The role by name in any case, also by its old name (`Master`, `Slave`).
+    /// Parses a role case-insensitively, including the legacy names `Master` and `Slave`.
     pub fn parse(text: &str) -> Option<Self> {
         const NAMES: [(&str, Role); 7] = [
             ("Started", Role::Started),
@@ -40,7 +40,7 @@ impl Role {
             .map(|(_, role)| *role)
     }
 
-    /// A role's name as a CIB has it, old or new, however it was typed: schemas know one spelling of each.
+    /// Returns the schema's spelling of a current or legacy role name given in any case.
     pub fn spelled(text: &str) -> Option<&'static str> {
         let old = ["Master", "Slave"].into_iter();
         let mut old = old.filter(|name| text.eq_ignore_ascii_case(name));
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_names_are_understood_and_order_holds() {
+    fn legacy_names_parse_and_roles_are_ordered() {
         assert_eq!(Role::parse("mAster"), Some(Role::Promoted));
         assert_eq!(Role::parse("slave"), Some(Role::Unpromoted));
         assert_eq!(Role::spelled("mAster"), Some("Master"));

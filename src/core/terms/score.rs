@@ -1,4 +1,5 @@
-//! Scores: how much something is wanted. INFINITY is a million, minus infinity beats plus, finite sums clamp.
+//! Scores. INFINITY is 1,000,000, -INFINITY takes precedence over INFINITY, and finite sums
+//! saturate.
 
 use std::{
     fmt,
@@ -17,14 +18,14 @@ const LIMIT: i32 = 1_000_000;
 pub struct Score(i32);
 
 impl Score {
-    /// Must.
+    /// A mandatory preference.
     pub const INFINITY: Score = Score(LIMIT);
-    /// Never.
+    /// A prohibition.
     pub const MINUS_INFINITY: Score = Score(-LIMIT);
     /// No preference.
     pub const ZERO: Score = Score(0);
 
-    /// The number, clipped to the infinities.
+    /// Creates a score, clamped to the infinities.
     pub fn new(value: i64) -> Self {
         let limit = i64::from(LIMIT);
         Self(i32::try_from(value.clamp(-limit, limit)).expect("a clamped score fits"))
@@ -45,8 +46,8 @@ impl Score {
         self.0 <= -LIMIT
     }
 
-    /// `INFINITY`, `+INFINITY`, `-INFINITY`, or a number with anything behind it. Health colours are `None` here:
-    /// what they are worth depends on options, see [`HealthScores`].
+    /// Parses `INFINITY`, `+INFINITY`, `-INFINITY`, or an integer followed by any text. Returns
+    /// `None` for health colours, whose scores depend on cluster options; see [`HealthScores`].
     pub fn parse(text: &str) -> Option<Self> {
         match text {
             "INFINITY" | "+INFINITY" => Some(Self::INFINITY),
@@ -124,7 +125,7 @@ impl fmt::Debug for Score {
     }
 }
 
-/// What the health colours are worth under the options in force.
+/// The scores of the health colours under the current cluster options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HealthScores {
     /// Score of `red`.
@@ -146,7 +147,7 @@ impl Default for HealthScores {
 }
 
 impl HealthScores {
-    /// A score, or a colour in any case.
+    /// Parses a score or a case-insensitive colour.
     pub fn parse(&self, text: &str) -> Option<Score> {
         if text.eq_ignore_ascii_case("red") {
             Some(self.red)
@@ -183,18 +184,18 @@ mod tests {
         }
 
         #[test]
-        fn minus_infinity_beats_all(a in any_score()) {
+        fn minus_infinity_absorbs_any_score(a in any_score()) {
             prop_assert_eq!(a + Score::MINUS_INFINITY, Score::MINUS_INFINITY);
         }
 
         #[test]
-        fn display_reads_back(a in any_score()) {
+        fn display_round_trips(a in any_score()) {
             prop_assert_eq!(Score::parse(&a.to_string()), Some(a));
         }
     }
 
     #[test]
-    fn words_and_numbers() {
+    fn parses_keywords_and_numbers() {
         assert_eq!(Score::parse("+INFINITY"), Some(Score::INFINITY));
         assert_eq!(Score::parse("infinity"), None);
         assert_eq!(Score::parse("2000000"), Some(Score::INFINITY));

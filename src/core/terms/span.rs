@@ -1,11 +1,12 @@
-//! Time spans as people write them: `20s`, `5min`, `PT1M`, `100ms`. Milliseconds inside.
+//! Parses and formats time spans such as `20s`, `5min`, `PT1M` and `100ms`. Values are in
+//! milliseconds.
 
 use super::{Duration, text};
 
 /// The longest span that can be expressed, in milliseconds.
 pub const MAX_MS: u64 = u32::MAX as u64;
 
-/// A span that cannot be read; it then counts as 0.
+/// Error for an invalid time span. Such a value is treated as 0.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{text}` is not a time span: write a number with ms, s, min or h behind it, or an ISO 8601 duration"
@@ -14,7 +15,7 @@ pub struct InvalidSpan {
     text: String,
 }
 
-/// Milliseconds of a span; without a unit it is seconds. // rules/input §1.4
+/// Parses a time span into milliseconds. The default unit is seconds. // rules/input §1.4
 pub fn parse_ms(text: &str) -> Result<u64, InvalidSpan> {
     let invalid = || InvalidSpan { text: text.into() };
     let trimmed = text.trim_start();
@@ -47,12 +48,13 @@ pub fn parse_ms(text: &str) -> Result<u64, InvalidSpan> {
     Ok((value.saturating_mul(multiply) / divide).min(MAX_MS))
 }
 
-/// Milliseconds of a span that may be missing or invalid, both of which are 0.
+/// Parses a time span into milliseconds, returning 0 if it is missing or invalid.
 pub fn ms_or_zero(text: Option<&str>) -> u64 {
     text.map_or(0, |text| parse_ms(text).unwrap_or(0))
 }
 
-/// Seconds for comparison with epoch times: anything under a second is one second, else rounded.
+/// Converts milliseconds to seconds for comparison with Unix times. Rounds to the nearest second,
+/// but never rounds a nonzero value to 0.
 pub fn ms_to_s(ms: u64) -> u64 {
     match ms {
         0 => 0,
@@ -89,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spans_in_all_spellings() {
+    fn parses_all_units() {
         for (text, ms) in [
             ("20", 20_000),
             ("20s", 20_000),

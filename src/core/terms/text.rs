@@ -1,10 +1,10 @@
-//! How loosely the field reads its words: booleans, integers with anything behind them, versions, node names.
-//! Every reader of an option goes through here, so that "yes" means the same in a CIB, a rule and an argument.
+//! Lenient, Pacemaker-compatible parsing of booleans, integers, versions and node names. All option
+//! parsing goes through here, so that "yes" means the same in a CIB, a rule and an argument.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// Shared text: a copy costs nothing.
+/// A shared string that is cheap to clone.
 pub type Str = Arc<str>;
 
 /// `true on yes y 1` and `false off no n 0`, in any case; `None` for anything else. // rules/input §1.1
@@ -20,19 +20,19 @@ pub fn boolean(text: &str) -> Option<bool> {
     }
 }
 
-/// True only for text that says so; missing and invalid text are false.
+/// Whether the text is a true boolean. Missing or invalid text is false.
 pub fn is_true(text: Option<&str>) -> bool {
     text.and_then(boolean) == Some(true)
 }
 
-/// What an integer scan found.
+/// The result of scanning an integer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Scanned<'a> {
-    /// The number, clipped to 64 bits.
+    /// The number, clamped to 64 bits.
     pub value: i64,
-    /// Whether it had to be clipped.
+    /// Whether the number was clamped.
     pub clipped: bool,
-    /// What follows the digits.
+    /// The text after the digits.
     pub rest: &'a str,
 }
 
@@ -74,18 +74,18 @@ pub fn scan_integer(text: &str) -> Option<Scanned<'_>> {
     })
 }
 
-/// The number at the start of the text, clipped to 64 bits.
+/// Parses the integer at the start of the text, clamped to 64 bits.
 pub fn integer(text: &str) -> Option<i64> {
     scan_integer(text).map(|scanned| scanned.value)
 }
 
-/// Counts such as clone-max: missing or unreadable text is the minimum, smaller values are raised to it.
+/// Parses a count such as `clone-max`. Missing, invalid or smaller values yield `minimum`.
 pub fn at_least(text: Option<&str>, minimum: i32) -> i32 {
     let value = text.and_then(integer).unwrap_or(i64::from(minimum));
     i32::try_from(value.clamp(i64::from(minimum), i64::from(i32::MAX))).unwrap_or(i32::MAX)
 }
 
-/// Versions segment by segment, missing segments being 0. // rules/input §1.5
+/// Compares versions segment by segment. Missing segments are 0. // rules/input §1.5
 pub fn compare_versions(a: &str, b: &str) -> Ordering {
     let (a, b) = (version_segments(a), version_segments(b));
     for index in 0..a.len().max(b.len()) {
@@ -117,7 +117,7 @@ fn version_segments(text: &str) -> Vec<u64> {
     segments
 }
 
-/// The order of node names: digit runs as numbers, letters without case; `node9 < node10`. // rules/input §1.6
+/// Compares node names in natural order, ignoring case: `node9 < node10`. // rules/input §1.6
 pub fn compare_names(a: &str, b: &str) -> Ordering {
     let (mut a, mut b) = (a.as_bytes(), b.as_bytes());
     loop {
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_ignore_what_follows_and_clip() {
+    fn integers_ignore_trailing_text_and_saturate() {
         assert_eq!(integer(" -12abc"), Some(-12));
         assert_eq!(integer("+7"), Some(7));
         assert_eq!(integer("x7"), None);
@@ -187,14 +187,14 @@ mod tests {
     }
 
     #[test]
-    fn versions_by_segment() {
+    fn versions_compare_by_segment() {
         assert_eq!(compare_versions("3.20.1", "3.9"), Ordering::Greater);
         assert_eq!(compare_versions("1.0", "1"), Ordering::Equal);
         assert_eq!(compare_versions("junk", "0"), Ordering::Equal);
     }
 
     #[test]
-    fn names_by_number() {
+    fn names_sort_in_natural_order() {
         let mut names = vec!["remotenode9", "node10", "Node9", "node007", "node7"];
         names.sort_by(|a, b| compare_names(a, b));
         assert_eq!(

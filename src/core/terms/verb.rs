@@ -1,5 +1,5 @@
-//! What can be done to a resource on its node. Everything that is known by name is listed once, here; a name that only an agent
-//! understands is passed on as it is.
+//! Resource action names. All known actions are listed here. Agent-specific actions are passed
+//! through unchanged.
 
 use std::cmp::Ordering;
 
@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Str;
 
-/// Declares an enum of words with their spellings, and one more variant for any other text. It is read with `From`, which gives
-/// that variant to unknown words only.
+/// Declares an enum of keywords with their spellings, plus a variant for any other text. Parse it
+/// with `From`, which uses that variant only for unknown keywords.
 macro_rules! words {
     (
         $(#[$doc:meta])* $name:ident,
@@ -23,7 +23,7 @@ macro_rules! words {
         }
 
         impl $name {
-            /// How it is spelled.
+            /// Returns the keyword.
             #[must_use]
             pub fn as_str(&self) -> &str {
                 match self {
@@ -58,36 +58,37 @@ macro_rules! words {
 pub(crate) use words;
 
 words! {
-    /// What is done to a resource where it runs, by its agent or by the executor. Ordered by spelling; stored and sent as text.
+    /// An action on a resource, performed by its agent or by the executor. Ordered by name, and
+    /// serialized as a string.
     #[derive(Serialize, Deserialize)]
     #[serde(from = "Str", into = "Str")]
     Verb,
-    /// What only the agent knows.
+    /// An agent-specific action.
     Other,
     Start = "start",
     Stop = "stop",
-    /// Once it is a probe.
+    /// A probe if it is non-recurring.
     Monitor = "monitor",
     Promote = "promote",
     Demote = "demote",
     Notify = "notify",
-    /// The node that a resource leaves sends it away.
+    /// Runs on the source node of a live migration.
     MigrateTo = "migrate_to",
-    /// The node to which it goes takes it.
+    /// Runs on the target node of a live migration.
     MigrateFrom = "migrate_from",
-    /// The older way to take other parameters.
+    /// The legacy action for applying changed parameters.
     Reload = "reload",
-    /// The newer one.
+    /// The current action for applying changed parameters.
     ReloadAgent = "reload-agent",
     MetaData = "meta-data",
-    /// A recurring operation ends.
+    /// Cancels a recurring operation.
     Cancel = "cancel",
-    /// The history is forgotten.
+    /// Deletes the operation history.
     Delete = "delete",
 }
 
 impl Verb {
-    /// Whether the history of a resource has a place for what came of it. // rules/cluster §9.3
+    /// Whether the action's result is recorded in the operation history. // rules/cluster §9.3
     #[must_use]
     pub fn is_recorded(&self) -> bool {
         match self {
@@ -141,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_verb_travels_as_its_text_whoever_knows_it() {
+    fn known_and_unknown_verbs_serialize_as_strings() {
         for text in ["migrate_to", "meta-data", "pre_notify_start", ""] {
             let verb = Verb::from(text);
             assert_eq!(verb.to_string(), text);
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn verbs_have_the_order_of_their_texts() {
+    fn verbs_sort_by_name() {
         let sorted = ["monitor", "notify", "probe", "promote", "start"].map(Verb::from);
         assert!(sorted.is_sorted());
     }

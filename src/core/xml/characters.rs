@@ -1,18 +1,19 @@
-//! What XML can hold: no control character but tab, LF and CR, and neither U+FFFE nor U+FFFF. Agents print others (colours, above
-//! all), and a tree that had them could be written and never be read again, by a log, a peer or a tool. So they are replaced
-//! where text enters a tree.
+//! Characters allowed in XML: no control characters except tab, LF and CR, and neither U+FFFE nor
+//! U+FFFF. Agents print forbidden ones, mostly colour codes. A tree containing them could be
+//! written but never parsed again from the log, by a peer or by a tool, so they are replaced when
+//! text enters a tree.
 
 use std::borrow::Cow;
 
-/// Stands for what XML can't hold.
+/// Replaces forbidden characters.
 const REPLACEMENT: char = char::REPLACEMENT_CHARACTER;
 
-/// Whether XML 1.0 has this character.
+/// Whether XML 1.0 allows this character.
 pub(super) fn is_allowed(c: char) -> bool {
     matches!(c, '\t' | '\n' | '\r') || (c >= ' ' && c != '\u{fffe}' && c != '\u{ffff}')
 }
 
-/// The first character that XML can't hold, and its offset.
+/// Returns the first forbidden character and its offset.
 pub fn forbidden(text: &str) -> Option<(usize, char)> {
     if is_surely_allowed(text) {
         return None;
@@ -20,7 +21,7 @@ pub fn forbidden(text: &str) -> Option<(usize, char)> {
     text.char_indices().find(|(_, c)| !is_allowed(*c))
 }
 
-/// The text with U+FFFD in place of each character that XML can't hold.
+/// Replaces each forbidden character with U+FFFD.
 pub(super) fn holdable(text: &str) -> Cow<'_, str> {
     if forbidden(text).is_none() {
         return Cow::Borrowed(text);
@@ -29,8 +30,8 @@ pub(super) fn holdable(text: &str) -> Cow<'_, str> {
     Cow::Owned(text.chars().map(allowed).collect())
 }
 
-/// Whether a look at the bytes is enough. To the end in any case: several are looked at at once then. U+FFFE and U+FFFF begin with
-/// 0xEF.
+/// Fast byte-level check. It has no early exit, so that it can be vectorized. U+FFFE and U+FFFF
+/// start with 0xEF.
 fn is_surely_allowed(text: &str) -> bool {
     text.bytes()
         .fold(true, |plain, b| plain & (b >= 0x20) & (b != 0xEF))
@@ -41,9 +42,9 @@ mod tests {
     use super::*;
     use crate::xml::{Element, Limits, Node, parse, write::compact};
 
-    /// Each character that matters, in an attribute, a text and a comment: what is written can be read, and is the same then.
+    /// Round-trips each relevant character in an attribute, a text node and a comment.
     #[test]
-    fn whatever_is_put_into_a_tree_can_be_read_again() {
+    fn any_text_in_a_tree_round_trips() {
         let others = [
             '\u{7f}',
             '\u{85}',
@@ -69,21 +70,21 @@ mod tests {
             let expected = if is_allowed(c) { c } else { '\u{fffd}' };
             let value = format!("a{expected}[31mb");
             assert_eq!(element.get("v"), Some(value.as_str()));
-            // Through a log, a message, a snapshot.
+            // Serialization, as used for the log, messages and snapshots.
             let json = serde_json::to_string(&element).expect("a string");
             assert!(serde_json::from_str::<Element>(&json).is_ok(), "{json}");
         }
     }
 
-    /// Logs were written that hold such characters. They open, and say the same ever after.
+    /// Existing logs contain forbidden characters. They must load, and always with the same result.
     #[test]
-    fn what_was_stored_with_such_characters_is_read_all_the_same() {
+    fn stored_forbidden_characters_are_replaced_on_load() {
         let stored =
             "\"<a why=\\\"\\u001b[31mno\\\"><!--\\u0007--><b x=\\\"&amp;\\u0000\\\"/></a>\"";
         let element: Element = serde_json::from_str(stored).expect("it opens");
         let expected = "<a why=\"\u{fffd}[31mno\"><!--\u{fffd}--><b x=\"&amp;\u{fffd}\"/></a>";
         assert_eq!(compact(&element), expected);
-        // What comes from outside is refused, with its place.
+        // External input is rejected, with its position.
         let outside = parse("<a why=\"\u{1b}\"/>", &Limits::CIB).expect_err("no XML");
         assert_eq!(
             outside.to_string(),

@@ -1,5 +1,5 @@
-//! Digests by which nodes, files and operations are compared: MD5 of the canonical form, in lower-case hexadecimal. They
-//! tell accidents, not attacks. // rules/cluster §4
+//! Digests for comparing CIBs, files and operations: MD5 of the canonical form, in lower-case hex.
+//! They detect corruption, not tampering. // rules/cluster §4
 
 use std::fmt::{self, Write};
 
@@ -7,7 +7,7 @@ use md5::{Digest, Md5};
 
 use super::{Element, write};
 
-/// Attributes that say who wrote, not what is.
+/// Update metadata, which the content digest excludes.
 const BOOKKEEPING: [&str; 5] = [
     "crm-debug-origin",
     "cib-last-written",
@@ -16,7 +16,7 @@ const BOOKKEEPING: [&str; 5] = [
     "update-user",
 ];
 
-/// The digest of a CIB's content, as patches and replaces carry it.
+/// Returns the digest of a CIB's content, as used in patches and replace requests.
 pub fn v2(element: &Element) -> String {
     let mut sink = Sink(Md5::new());
     write::write_compact(element, &mut sink, &|name| !BOOKKEEPING.contains(&name))
@@ -29,7 +29,8 @@ pub fn on_disk(element: &Element) -> String {
     framed(element)
 }
 
-/// The digest of an operation's parameters; which of them count is for the caller to say, in whatever order.
+/// Returns the digest of an operation's parameters. The caller selects them; their order does not
+/// matter.
 pub fn operation<'a>(parameters: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     let mut sorted: Vec<_> = parameters.into_iter().collect();
     sorted.sort_by_key(|(name, _)| *name);
@@ -47,7 +48,7 @@ pub fn bytes(bytes: &[u8]) -> String {
     sink.hex()
 }
 
-/// A blank, the element, a newline: the older form of the text.
+/// Hashes the legacy form: a space, the element and a newline.
 fn framed(element: &Element) -> String {
     let mut sink = Sink(Md5::new());
     sink.0.update(b" ");
@@ -81,13 +82,13 @@ mod tests {
 
     #[test]
     fn known_digests() {
-        // The digest of no parameters stands in every recorded history.
+        // The digest of an empty parameter list, as found in every recorded history.
         assert_eq!(operation([]), "f2317cad3d54cec5d7d7aa7d0bf35cf8");
         assert_eq!(bytes(b""), "d41d8cd98f00b204e9800998ecf8427e");
     }
 
     #[test]
-    fn who_wrote_does_not_count() {
+    fn content_digest_ignores_update_metadata() {
         let a = Element::new("cib").with("epoch", "1");
         let b = a.clone().with("cib-last-written", "today");
         assert_eq!(v2(&a), v2(&b));

@@ -1,7 +1,9 @@
-//! The tree as a value. An `Element` is one pointer; a clone is free, a change copies the element changed and, when it is
-//! reached through `children_mut` and its like, the elements above it: one path, everything else stays shared.
+//! A copy-on-write XML tree. An `Element` is a single pointer and is cheap to clone. A change
+//! copies the changed element and, when reached through `children_mut` or similar, its ancestors.
+//! Everything else stays shared.
 //!
-//! Attribute values live in one string per element, each with its length before it; the names are in the shape.
+//! An element's attribute values are stored length-prefixed in one string. The names are stored in
+//! its shape.
 
 use std::{fmt, sync::Arc};
 
@@ -14,7 +16,7 @@ use super::{
     write,
 };
 
-/// An XML element: tag, attributes in order, and what is inside.
+/// An XML element: tag, ordered attributes and child nodes.
 #[derive(Clone)]
 pub struct Element(Arc<Inner>);
 
@@ -26,14 +28,14 @@ struct Inner {
     line: u32,
 }
 
-/// What stands inside an element.
+/// A child node of an element.
 #[derive(Clone, PartialEq)]
 pub enum Node {
     /// An element.
     Element(Element),
     /// The text of a comment.
     Comment(Arc<String>),
-    /// Text; only kept when the reader was asked to, which it is not for a CIB.
+    /// Text. Kept only if the parser is configured to, which it is not for a CIB.
     Text(Arc<String>),
 }
 
@@ -46,7 +48,7 @@ impl Node {
         }
     }
 
-    /// The element to be changed, if it is one.
+    /// Returns the element mutably, if the node is one.
     pub fn as_element_mut(&mut self) -> Option<&mut Element> {
         match self {
             Node::Element(element) => Some(element),
@@ -62,7 +64,8 @@ impl Node {
         }
     }
 
-    /// A comment. XML knows no way to write two hyphens in a row in one, nor one at its end: a blank is put behind each.
+    /// Creates a comment. XML forbids `--` inside a comment and `-` at its end, so a space is
+    /// inserted after such hyphens.
     pub fn comment(text: &str) -> Self {
         let mut text = holdable(text).replace("--", "- -").replace("--", "- -");
         if text.ends_with('-') {
@@ -71,7 +74,7 @@ impl Node {
         Node::Comment(Arc::new(text))
     }
 
-    /// A text. Characters that XML can't hold become U+FFFD.
+    /// Creates a text node. Forbidden characters become U+FFFD.
     pub fn text(text: &str) -> Self {
         Node::Text(Arc::new(holdable(text).into_owned()))
     }
@@ -83,7 +86,7 @@ impl From<Element> for Node {
     }
 }
 
-/// What it is made of.
+/// Construction and accessors.
 impl Element {
     /// An empty element.
     pub fn new(tag: &str) -> Self {
@@ -104,14 +107,14 @@ impl Element {
         }))
     }
 
-    /// The element with an attribute more (or changed).
+    /// Returns the element with an attribute added or changed.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl AsRef<str>) -> Self {
         self.set(name, value.as_ref());
         self
     }
 
-    /// The element with the attribute if there is a value for it.
+    /// Sets the attribute if `value` is `Some`.
     #[must_use]
     pub fn with_some(self, name: &str, value: Option<impl AsRef<str>>) -> Self {
         match value {
@@ -120,14 +123,14 @@ impl Element {
         }
     }
 
-    /// The element with a child more.
+    /// Returns the element with a child appended.
     #[must_use]
     pub fn with_child(mut self, child: Element) -> Self {
         self.push(child);
         self
     }
 
-    /// The element with children more.
+    /// Returns the element with children appended.
     #[must_use]
     pub fn with_children(mut self, children: impl IntoIterator<Item = Element>) -> Self {
         self.nodes_mut()
@@ -135,17 +138,17 @@ impl Element {
         self
     }
 
-    /// Its name.
+    /// Returns the tag name.
     pub fn tag(&self) -> &str {
         &self.0.shape.tag
     }
 
-    /// Whether it has this name.
+    /// Whether the element has this tag.
     pub fn is(&self, tag: &str) -> bool {
         self.tag() == tag
     }
 
-    /// The line on which it began in the document it was read from; 0 if it was made here.
+    /// Returns the element's first line in the source, or 0 if it was not parsed from text.
     pub fn line(&self) -> u32 {
         self.0.line
     }
@@ -171,7 +174,7 @@ impl Element {
         self.shared_attrs().map(|(name, value)| (&**name, value))
     }
 
-    /// The same with names that cost nothing to keep: elements of one kind share them.
+    /// Like `attrs`, but returns the shared names, which are cheap to clone.
     pub fn shared_attrs(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &str)> {
         let mut values = Values(&self.0.values);
         self.0.shape.names.iter().map(move |name| {
@@ -184,22 +187,22 @@ impl Element {
         })
     }
 
-    /// How many attributes it has.
+    /// Returns the number of attributes.
     pub fn attr_count(&self) -> usize {
         self.0.shape.names.len()
     }
 
-    /// Everything inside, comments included.
+    /// Returns all child nodes, including comments.
     pub fn nodes(&self) -> &[Node] {
         &self.0.nodes
     }
 
-    /// Elements directly inside.
+    /// Returns the child elements.
     pub fn children(&self) -> impl DoubleEndedIterator<Item = &Element> {
         self.0.nodes.iter().filter_map(Node::as_element)
     }
 
-    /// Elements of this name directly inside.
+    /// Returns the child elements with this tag.
     pub fn children_named<'a>(
         &'a self,
         tag: &'a str,
@@ -207,39 +210,39 @@ impl Element {
         self.children().filter(move |child| child.is(tag))
     }
 
-    /// Whether there is any element inside.
+    /// Whether the element has child elements.
     pub fn has_children(&self) -> bool {
         self.children().next().is_some()
     }
 
-    /// The first element of this name directly inside.
+    /// Returns the first child element with this tag.
     pub fn child(&self, tag: &str) -> Option<&Element> {
         self.children().find(|child| child.is(tag))
     }
 
-    /// The first element of this name and id directly inside.
+    /// Returns the first child element with this tag and id.
     pub fn child_by_id(&self, tag: &str, id: &str) -> Option<&Element> {
         self.children()
             .find(|child| child.is(tag) && child.id() == Some(id))
     }
 
-    /// The first child at the end of a path of names.
+    /// Follows a path of tags, taking the first match at each step.
     pub fn descend(&self, tags: &[&str]) -> Option<&Element> {
         tags.iter()
             .try_fold(self, |element, tag| element.child(tag))
     }
 
-    /// This element and all below it, in document order.
+    /// Returns this element and its descendants in document order.
     pub fn descendants(&self) -> Descendants<'_> {
         Descendants { stack: vec![self] }
     }
 
-    /// The first element with this id, itself included, in document order.
+    /// Finds the first element with this id in document order, starting with this one.
     pub fn find_id(&self, id: &str) -> Option<&Element> {
         self.descendants().find(|element| element.id() == Some(id))
     }
 
-    /// The text directly inside.
+    /// Returns the concatenated text of the direct text nodes.
     pub fn text(&self) -> String {
         let texts = self.0.nodes.iter().filter_map(|node| match node {
             Node::Text(text) => Some(text.as_str()),
@@ -255,7 +258,7 @@ impl Element {
         })
     }
 
-    /// Whether both are the very same tree in memory.
+    /// Whether both point to the same tree in memory.
     pub fn ptr_eq(&self, other: &Element) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
@@ -272,13 +275,13 @@ impl Element {
     }
 }
 
-/// Changing it.
+/// Mutation.
 impl Element {
     fn inner(&mut self) -> &mut Inner {
         Arc::make_mut(&mut self.0)
     }
 
-    /// Sets an attribute; a new one goes to the end. Characters that XML can't hold become U+FFFD.
+    /// Sets an attribute, appending it if it is new. Forbidden characters become U+FFFD.
     pub fn set(&mut self, name: &str, value: &str) {
         let value = &*holdable(value);
         match self.0.shape.position(name) {
@@ -302,7 +305,7 @@ impl Element {
         }
     }
 
-    /// Removes an attribute; says whether it was there.
+    /// Removes an attribute and returns whether it existed.
     pub fn unset(&mut self, name: &str) -> bool {
         let Some(index) = self.0.shape.position(name) else {
             return false;
@@ -319,7 +322,7 @@ impl Element {
         true
     }
 
-    /// Gives it another name.
+    /// Changes the tag.
     pub fn set_tag(&mut self, tag: &str) {
         if !self.is(tag) {
             let inner = self.inner();
@@ -327,7 +330,7 @@ impl Element {
         }
     }
 
-    /// Takes over all attributes of another element of the same name, and drops the others.
+    /// Replaces all attributes with those of another element.
     pub fn take_attrs(&mut self, other: &Element) {
         let inner = self.inner();
         if inner.shape.tag == other.0.shape.tag {
@@ -338,7 +341,7 @@ impl Element {
         inner.values = other.0.values.clone();
     }
 
-    /// The element without what is inside.
+    /// Returns a copy without child nodes.
     pub fn without_children(&self) -> Element {
         let inner = &self.0;
         Self::assemble(
@@ -355,12 +358,12 @@ impl Element {
         self.inner().nodes.push(Node::Element(child));
     }
 
-    /// Everything inside, to be changed.
+    /// Returns the child nodes mutably.
     pub fn nodes_mut(&mut self) -> &mut Vec<Node> {
         &mut self.inner().nodes
     }
 
-    /// Elements directly inside, to be changed. Only those which are changed are copied.
+    /// Returns the child elements mutably. Only those that are changed are copied.
     pub fn children_mut(&mut self) -> impl DoubleEndedIterator<Item = &mut Element> {
         self.inner()
             .nodes
@@ -368,13 +371,13 @@ impl Element {
             .filter_map(Node::as_element_mut)
     }
 
-    /// The first element of this name directly inside, to be changed.
+    /// Returns the first child element with this tag mutably.
     pub fn child_mut(&mut self, tag: &str) -> Option<&mut Element> {
         self.child(tag)?;
         self.children_mut().find(|child| child.is(tag))
     }
 
-    /// The first element of this name directly inside, appended if there is none.
+    /// Returns the first child element with this tag, appending one if there is none.
     pub fn child_or_new(&mut self, tag: &str) -> &mut Element {
         let found = self
             .0
@@ -390,7 +393,7 @@ impl Element {
             .expect("the node at this index is an element")
     }
 
-    /// The element at the end of a path of node indexes, to be changed; only that path is copied.
+    /// Returns the element at a path of node indexes mutably. Only that path is copied.
     pub fn at_mut(&mut self, path: &[usize]) -> Option<&mut Element> {
         self.at(path)?;
         path.iter().try_fold(self, |element, index| {
@@ -398,9 +401,9 @@ impl Element {
         })
     }
 
-    /// Keeps the elements directly inside for which this is true; comments and text stay.
+    /// Retains the child elements that match the predicate. Comments and text are kept.
     pub fn retain_children(&mut self, mut keep: impl FnMut(&Element) -> bool) {
-        // Each child is asked once: the question may remember what it has seen.
+        // Call the predicate once per child, because it may be stateful.
         let keep = |node: &Node| node.as_element().is_none_or(&mut keep);
         let kept: Vec<bool> = self.0.nodes.iter().map(keep).collect();
         if kept.contains(&false) {
@@ -409,14 +412,15 @@ impl Element {
         }
     }
 
-    /// Drops what is inside.
+    /// Removes all child nodes.
     pub fn clear(&mut self) {
         if !self.0.nodes.is_empty() {
             self.inner().nodes = Vec::new();
         }
     }
 
-    /// Uses the shape of another element where it is the same, so that entries written one by one share it too.
+    /// Reuses another element's shape if it is equal, so that entries added one by one share it
+    /// too.
     fn share_shape(&mut self, with: Option<&Element>) {
         let Some(with) = with else { return };
         let other = &with.0.shape;
@@ -430,7 +434,7 @@ impl Element {
 }
 
 impl PartialEq for Element {
-    /// By content: names, attributes in whatever order, what is inside in its order. Where it stood does not count.
+    /// Compares tag, attributes in any order, and child nodes in order. Source lines are ignored.
     fn eq(&self, other: &Self) -> bool {
         self.ptr_eq(other)
             || (self.is(other.tag()) && self.same_attrs(other) && self.0.nodes == other.0.nodes)
@@ -490,8 +494,9 @@ impl<'a> Iterator for Descendants<'a> {
     }
 }
 
-/// Values one behind the other, each with its length before it: six bits per character, the highest group last, a
-/// seventh bit meaning "more". All of it is ASCII, so the string stays a string.
+/// Concatenated, length-prefixed values. The length is a varint with six bits per byte, least
+/// significant group first, and the seventh bit as continuation flag. The prefix is ASCII, so the
+/// buffer remains valid UTF-8.
 struct Values<'a>(&'a str);
 
 const MORE: u8 = 0x40;
@@ -566,7 +571,7 @@ mod tests {
     }
 
     #[test]
-    fn equality_ignores_attribute_order_and_place() {
+    fn equality_ignores_attribute_order() {
         let a = Element::new("e").with("a", "1").with("b", "2");
         let b = Element::new("e").with("b", "2").with("a", "1");
         assert_eq!(a, b);

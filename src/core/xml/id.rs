@@ -1,13 +1,14 @@
-//! Ids, and how one is made of any text. Names that people choose stand in ids of what the tools write; made here, the same
-//! name gives the same id everywhere, and the one that Pacemaker gives it.
+//! Validates and generates XML ids. Tools embed user-chosen names in ids. Sanitizing them here
+//! gives a name the same id everywhere, and the same one as in Pacemaker.
 
-/// What XML allows as an id.
+/// Whether the text is a valid XML id.
 #[must_use]
 pub fn is_id(text: &str) -> bool {
     text.chars().enumerate().all(|(at, c)| fits(at, c)) && !text.is_empty()
 }
 
-/// An id of any text: what can't begin one becomes `_`, what can't stand in one a dot. (rules/simulation §11)
+/// Converts text to an id. An invalid first character becomes `_`, and any other invalid character
+/// a dot. (rules/simulation §11)
 #[must_use]
 pub fn id_of(text: &str) -> String {
     let replace = |(at, c): (usize, char)| match at {
@@ -30,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_gives_an_id() {
+    fn any_name_converts_to_a_valid_id() {
         for (name, id) in [
             ("db-instance_attributes-port", "db-instance_attributes-port"),
             ("nodes-1-#health-disk", "nodes-1-.health-disk"),

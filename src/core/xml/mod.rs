@@ -1,7 +1,8 @@
-//! An ordered document tree as a cheap value, read from bytes and written back canonically.
-//! Enters: bytes from outside, bounded in every dimension.
-//! Leaves: `Element`, an immutable tree that shares what copies have in common; text; digests; matches of an XPath.
-//! May touch: nothing; pure.
+//! An ordered XML tree that is cheap to clone, with a parser and a canonical serializer.
+//!
+//! Inputs: untrusted bytes, bounded in every dimension.
+//! Outputs: `Element`, an immutable tree with structural sharing; text; digests; XPath matches.
+//! Side effects: none.
 
 mod characters;
 mod element;

@@ -1,5 +1,5 @@
-//! Bytes in, with positions. The reader trusts nobody: no document type with definitions inside, no entities but the
-//! predefined ones, and every dimension of a document has a bound.
+//! XML parser with source positions. Input is untrusted: entity definitions are rejected, only the
+//! predefined entities are accepted, and every dimension of a document is bounded.
 
 use quick_xml::{
     Reader,
@@ -15,27 +15,28 @@ use super::{
     shape::{Shape, Shapes},
 };
 
-/// Bounds of a document, and what of it is wanted.
+/// Parser limits and options.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// Size in bytes.
+    /// Maximum size in bytes.
     pub bytes: usize,
-    /// Elements within each other.
+    /// Maximum nesting depth.
     pub depth: usize,
-    /// Elements altogether.
+    /// Maximum total number of elements.
     pub elements: usize,
-    /// Attributes of one element.
+    /// Maximum number of attributes per element.
     pub attributes: usize,
-    /// Whether text between elements is kept; a CIB has none that means anything.
+    /// Whether to keep text between elements. A CIB has no meaningful text.
     pub keep_text: bool,
-    /// Whether a document type is skipped instead of refused; one with definitions inside never is.
+    /// Whether to skip a DOCTYPE instead of rejecting it. One that defines entities is always
+    /// rejected.
     pub allow_doctype: bool,
-    /// Whether characters that XML can't hold are replaced by U+FFFD instead of refused.
+    /// Whether to replace forbidden characters with U+FFFD instead of rejecting them.
     pub mend_characters: bool,
 }
 
 impl Limits {
-    /// For a CIB or a part of one that comes from outside.
+    /// Limits for a CIB or CIB fragment from an external source.
     pub const CIB: Limits = Limits {
         bytes: 64 << 20,
         depth: 128,
@@ -46,8 +47,9 @@ impl Limits {
         mend_characters: false,
     };
 
-    /// For what we wrote ourselves: the same care, more room. Release 0.1.0 wrote what agents had printed as it was, so such
-    /// characters are in logs and in what its nodes send; refusing them would cost a node its log.
+    /// Larger limits for data that Systole wrote. Release 0.1.0 stored agent output verbatim, so
+    /// its logs and messages contain forbidden characters. Rejecting them would make a node's log
+    /// unreadable.
     pub const STORED: Limits = Limits {
         bytes: 1 << 30,
         elements: 50_000_000,
@@ -55,7 +57,7 @@ impl Limits {
         ..Limits::CIB
     };
 
-    /// For the metadata that an agent prints: with its texts, and with the document type that most carry.
+    /// Limits for agent metadata. Keeps text and allows the DOCTYPE that most agents print.
     pub const METADATA: Limits = Limits {
         bytes: 4 << 20,
         elements: 50_000,
@@ -71,7 +73,7 @@ impl Default for Limits {
     }
 }
 
-/// Where and why a document could not be read. Lines and columns count from 1, columns in characters.
+/// A parse error and its position. Lines and columns start at 1; columns count characters.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}, column {column}: {problem}")]
 pub struct ReadError {
@@ -79,11 +81,11 @@ pub struct ReadError {
     pub line: u32,
     /// Column.
     pub column: u32,
-    /// What is wrong.
+    /// The cause.
     pub problem: Problem,
 }
 
-/// What can be wrong with a document.
+/// The cause of a parse error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages are the documentation")]
 pub enum Problem {
@@ -137,7 +139,7 @@ pub enum Problem {
     Syntax(String),
 }
 
-/// Reads a document.
+/// Parses a document.
 pub fn parse(text: impl AsRef<[u8]>, limits: &Limits) -> Result<Element, ReadError> {
     let bytes = text.as_ref();
     if bytes.len() > limits.bytes {
@@ -160,7 +162,7 @@ pub fn parse(text: impl AsRef<[u8]>, limits: &Limits) -> Result<Element, ReadErr
             problem,
         }
     })?;
-    // XML that names no encoding is UTF-8, whatever else it could be.
+    // XML without a declared encoding must be UTF-8, so do not accept a guess.
     if read.guessed_from_line.is_some() {
         let error = std::str::from_utf8(bytes).expect_err("UTF-8 needs no guess");
         let valid = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
@@ -180,13 +182,13 @@ struct Parser<'a> {
     open: Vec<Open>,
     root: Option<Element>,
     elements: usize,
-    /// Lines up to an offset already counted.
+    /// The last offset whose line number was computed, and that line.
     counted: (usize, u32),
     scratch: String,
     values: String,
 }
 
-/// An element whose end has not been seen.
+/// An element whose end tag has not been seen yet.
 struct Open {
     shape: std::sync::Arc<Shape>,
     values: Box<str>,
@@ -194,7 +196,7 @@ struct Open {
     line: u32,
 }
 
-/// A problem, at this offset.
+/// A problem and its byte offset.
 type At = (usize, Problem);
 
 impl<'a> Parser<'a> {
@@ -238,7 +240,7 @@ impl<'a> Parser<'a> {
             .ok_or_else(|| locate(self.text, self.text.len(), Problem::Empty))
     }
 
-    /// Handles one event that began at this offset; true at the end.
+    /// Handles one event that starts at this offset. Returns true at the end of input.
     fn event(&mut self, event: Event<'_>, start: usize) -> Result<bool, At> {
         match event {
             Event::Start(tag) => {
@@ -282,7 +284,8 @@ impl<'a> Parser<'a> {
                 }
             }
             Event::DocType(text) => {
-                // Entities could make much of little; what else is defined there says nothing about the content.
+                // Entities allow expansion attacks. Other DTD declarations do not affect the
+                // content.
                 let with_entities = text.contains("<!ENTITY") || text.contains('%');
                 let in_place = self.root.is_none() && self.open.is_empty();
                 if !self.limits.allow_doctype || with_entities || !in_place {
@@ -322,7 +325,7 @@ impl<'a> Parser<'a> {
             }
         };
         self.values.clear();
-        // What the library would check of every element, that no name is given twice, is true of each known shape.
+        // Skip the library's duplicate attribute check: a known shape has no duplicates.
         for (count, attribute) in tag.attributes().with_checks(false).enumerate() {
             let attribute =
                 attribute.map_err(|error| (start + 1, attribute_problem(tag, error)))?;
@@ -400,7 +403,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// The line of an offset; offsets come in ascending order.
+    /// Returns the line of an offset. Offsets must be passed in ascending order.
     fn line_at(&mut self, offset: usize) -> u32 {
         let (from, line) = self.counted;
         let newlines = memchr::memchr_iter(b'\n', &self.text.as_bytes()[from..offset]).count();
@@ -409,7 +412,7 @@ impl<'a> Parser<'a> {
         line
     }
 
-    /// Where a piece of the text stands in it, if it is one.
+    /// Returns the offset of `piece`, if it is a slice of the input.
     fn offset_of(&self, piece: &str) -> Option<usize> {
         let offset = (piece.as_ptr() as usize).checked_sub(self.text.as_ptr() as usize)?;
         (offset <= self.text.len()).then_some(offset)
@@ -443,9 +446,9 @@ fn attribute_problem(
     Problem::Syntax(format!("in <{}>: {error}", tag.name().as_ref()))
 }
 
-/// Whether a value is what it says: nothing to decode, nothing forbidden.
+/// Whether a value needs no decoding and has no forbidden characters.
 fn is_plain(raw: &str) -> bool {
-    // To the end in any case: several bytes are looked at at once then.
+    // No early exit, so that the loop can be vectorized.
     raw.bytes().fold(true, |plain, b| {
         plain & (b >= 0x20) & (b != b'&') & (b != b'<') & (b != 0xEF)
     })
@@ -471,7 +474,8 @@ fn decode_value(raw: &str, name: &str, out: &mut String) -> Result<(), At> {
                 decode_reference(&rest[1..end], out).map_err(|problem| (at, problem))?;
                 rest = &rest[end + 1..];
             }
-            // White space in a value is a blank unless it is written as a reference; CR LF is one line end.
+            // Literal whitespace in a value is normalized to a space. CR LF counts as one line
+            // break.
             _ => {
                 out.push(' ');
                 rest = rest.strip_prefix("\r\n").unwrap_or(&rest[1..]);
@@ -480,7 +484,7 @@ fn decode_value(raw: &str, name: &str, out: &mut String) -> Result<(), At> {
     }
 }
 
-/// What stands between `&` and `;`.
+/// Decodes the reference between `&` and `;`.
 fn decode_reference(name: &str, out: &mut String) -> Result<(), Problem> {
     if let Some(number) = name.strip_prefix('#') {
         let code = match number.strip_prefix('x') {
@@ -531,7 +535,7 @@ fn check_name(name: &str) -> Result<(), Problem> {
     }
 }
 
-/// Enough of a hostile name to recognise it in a message.
+/// Truncates an untrusted name for use in a message.
 fn shorten(text: &str) -> String {
     match text.char_indices().nth(40) {
         Some((at, _)) => format!("{}...", &text[..at]),

@@ -1,10 +1,10 @@
-//! Elements of one kind have the same attribute names in the same order, so the names are kept once per kind: a
-//! *shape* is a tag and its attribute names. A document of a million operation entries has a few dozen shapes, and
-//! an entry is its values alone.
+//! Shared attribute names. A *shape* is a tag with its ordered attribute names, stored once for all
+//! elements that have it. A document with a million operation entries has a few dozen shapes, and
+//! each entry stores only its values.
 
 use std::{collections::BTreeMap, sync::Arc};
 
-/// A tag and the attribute names behind it.
+/// A tag and its attribute names.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Shape {
     pub(super) tag: Arc<str>,
@@ -23,7 +23,7 @@ impl Shape {
         self.names.iter().position(|n| &**n == name)
     }
 
-    /// The same shape with one name more.
+    /// Returns the shape with an attribute name appended.
     pub(super) fn plus(&self, name: &str) -> Arc<Self> {
         let names = self
             .names
@@ -37,7 +37,7 @@ impl Shape {
         })
     }
 
-    /// The same shape without the name at this place.
+    /// Returns the shape without the name at this index.
     pub(super) fn minus(&self, index: usize) -> Arc<Self> {
         let mut names = self.names.to_vec();
         names.remove(index);
@@ -54,14 +54,14 @@ impl Shape {
         })
     }
 
-    /// Whether two shapes are the same, which they mostly are by address.
+    /// Whether two shapes are equal. Pointer equality is the common case.
     pub(super) fn same(a: &Arc<Self>, b: &Arc<Self>) -> bool {
         Arc::ptr_eq(a, b) || a == b
     }
 }
 
-/// The shapes of one document while it is read: a tree whose edges are names, so that finding the shape of the next
-/// element costs one short search per attribute.
+/// A trie of the shapes seen while parsing a document. Edges are names, so finding an element's
+/// shape costs one short search per attribute.
 #[derive(Default)]
 pub(super) struct Shapes {
     names: BTreeMap<Box<str>, Arc<str>>,
@@ -73,17 +73,17 @@ struct Step {
     name: Arc<str>,
     before: Option<usize>,
     next: BTreeMap<Arc<str>, usize>,
-    /// Where the last element went on from here: the next one mostly does the same.
+    /// The edge that the previous element took. The next one usually takes it too.
     recent: Option<usize>,
     shape: Option<Arc<Shape>>,
 }
 
-/// A place in the tree of shapes: a tag, and the names seen so far.
+/// A trie node: a tag and the attribute names seen so far.
 #[derive(Clone, Copy)]
 pub(super) struct Place(usize);
 
 impl Shapes {
-    /// Where elements with this tag begin, if there was one.
+    /// Returns the trie root for this tag, if there is one.
     pub(super) fn tag(&self, tag: &str) -> Option<Place> {
         self.roots.get(tag).copied().map(Place)
     }
@@ -96,7 +96,7 @@ impl Shapes {
         Place(at)
     }
 
-    /// Where one goes from a place with one more name, if an element did.
+    /// Follows the edge for this name, if it exists.
     pub(super) fn attribute(&mut self, place: Place, name: &str) -> Option<Place> {
         let step = &self.steps[place.0];
         if let Some(at) = step.recent.filter(|at| *self.steps[*at].name == *name) {
@@ -107,7 +107,7 @@ impl Shapes {
         Some(Place(at))
     }
 
-    /// Adds a way that no element went before.
+    /// Adds an edge for a new name.
     pub(super) fn add_attribute(&mut self, place: Place, name: &str) -> Place {
         let name = self.name(name);
         let at = self.push(name.clone(), Some(place.0));
@@ -117,7 +117,7 @@ impl Shapes {
         Place(at)
     }
 
-    /// Whether a name is among those on the way to a place.
+    /// Whether the name occurs on the path to this node.
     pub(super) fn has(&self, place: Place, name: &str) -> bool {
         let mut at = place.0;
         while let Some(before) = self.steps[at].before {

@@ -1,18 +1,18 @@
-//! Canonical bytes out: compact, without any white space that was not asked for, or indented by two blanks for people.
-//! Digests are taken of the compact form, so nothing here may depend on anything but the tree.
+//! XML serialization: compact with no added whitespace, or indented by two spaces. Digests are
+//! computed from the compact form, so the output must depend only on the tree.
 
 use std::fmt::{self, Write};
 
 use super::{Element, Node};
 
-/// One line, nothing between the elements.
+/// Serializes to one line, without whitespace between elements.
 pub fn compact(element: &Element) -> String {
     let mut out = String::new();
     write_compact(element, &mut out, &|_| true).expect("writing to a string cannot fail");
     out
 }
 
-/// Indented by two blanks, one element per line, with a newline at the end.
+/// Serializes with two-space indentation, one element per line and a final newline.
 pub fn pretty(element: &Element) -> String {
     let mut out = String::new();
     write_pretty(&Node::Element(element.clone()), &mut out, 0)
@@ -20,7 +20,7 @@ pub fn pretty(element: &Element) -> String {
     out
 }
 
-/// The compact form, written piece by piece; attributes for which `keep` is false are left out.
+/// Streams the compact form, omitting attributes for which `keep` is false.
 pub fn write_compact(
     element: &Element,
     out: &mut impl Write,
@@ -114,7 +114,8 @@ fn write_comment(text: &str, out: &mut impl Write) -> fmt::Result {
     out.write_str("-->")
 }
 
-/// The text with everything that markup or white space folding would eat as a reference. // rules/cluster §4
+/// Escapes markup characters, and whitespace that attribute normalization would change.
+/// // rules/cluster §4
 pub fn escape(text: &str, out: &mut (impl Write + ?Sized)) -> fmt::Result {
     let mut rest = text;
     while let Some(at) = rest.bytes().position(needs_escape) {

@@ -1,8 +1,10 @@
-//! XPath 1.0 as far as cluster tools and ACLs use it: location paths with all axes but the namespace ones, predicates,
-//! unions, comparisons, arithmetic by `+ -`, and the core functions over strings, counts and names.
+//! The subset of XPath 1.0 that cluster tools and ACLs use: location paths with all axes but the
+//! namespace ones, predicates, unions, comparisons, `+` and `-`, and the core string, count and
+//! name functions.
 //!
-//! For an evaluation the elements are numbered in document order once; a node set is then a sorted list of numbers, and
-//! "all below" is a range. What an expression may cost is bounded, since anybody who may query may write one.
+//! Evaluation numbers the elements in document order once. A node set is then a sorted list of
+//! numbers, and a subtree is a range. Evaluation cost is bounded, because any user who may query
+//! can submit an expression.
 
 mod direct;
 mod eval;
@@ -10,17 +12,17 @@ mod parse;
 
 use super::Element;
 
-/// An expression that has been read.
+/// A parsed XPath expression.
 #[derive(Debug, Clone)]
 pub struct XPath {
     text: String,
     expr: parse::Expr,
 }
 
-/// What an XPath found: an element, and one of its attributes if that was asked for.
+/// An XPath match: an element and, if selected, one of its attributes.
 #[derive(Debug, Clone)]
 pub struct Match<'a> {
-    /// The element; the document's own match is its root element.
+    /// The element. A match of the document node yields the root element.
     pub element: &'a Element,
     /// Indexes from the root to it, as [`Element::at`] takes them.
     pub path: Vec<usize>,
@@ -28,7 +30,7 @@ pub struct Match<'a> {
     pub attribute: Option<(&'a str, &'a str)>,
 }
 
-/// Why an XPath has no answer.
+/// An XPath parse or evaluation error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages are the documentation")]
 pub enum XPathError {
@@ -45,7 +47,7 @@ pub enum XPathError {
 }
 
 impl XPath {
-    /// Reads an expression.
+    /// Parses an expression.
     pub fn parse(text: &str) -> Result<Self, XPathError> {
         let expr = parse::parse(text).map_err(|(column, problem)| XPathError::Syntax {
             text: text.into(),
@@ -90,7 +92,7 @@ impl XPath {
     }
 }
 
-/// The text as a literal of an expression.
+/// Quotes text as an XPath string literal.
 pub fn literal(text: &str) -> String {
     if !text.contains('\'') {
         return format!("'{text}'");

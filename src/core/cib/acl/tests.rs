@@ -34,7 +34,7 @@ fn reads(permissions: &str, section: &str) -> String {
 }
 
 #[test]
-fn what_may_not_be_read_is_left_out() {
+fn unreadable_elements_are_redacted() {
     let deny = r#"<acl_permission id="p1" kind="deny" reference="m"/>"#;
     assert_eq!(
         reads(&format!("{READ}{deny}"), "resources")
@@ -63,7 +63,7 @@ fn writes(permissions: &str, origin: Origin, section: &str, input: &str) -> i32 
 }
 
 #[test]
-fn what_may_be_written() {
+fn writes_require_write_permission() {
     let write = r#"<acl_permission id="p1" kind="write" reference="a"/>"#;
     let both = format!("{READ}{write}");
     let change_a = r#"<primitive id="a" description="x"/>"#;

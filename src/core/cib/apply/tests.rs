@@ -41,7 +41,7 @@ fn version(applied: &Applied) -> String {
 }
 
 #[test]
-fn counters_follow_what_changed() {
+fn version_counters_reflect_the_change() {
     for (op, target, input, expected) in [
         (
             Op::Modify,
@@ -99,7 +99,7 @@ fn counters_follow_what_changed() {
 }
 
 #[test]
-fn a_change_of_configuration_is_signed() {
+fn configuration_change_records_origin_and_time() {
     let origin = Origin {
         node: "n1".into(),
         client: "crm".into(),
@@ -124,7 +124,7 @@ fn a_change_of_configuration_is_signed() {
 }
 
 #[test]
-fn what_is_not_possible_is_said() {
+fn invalid_commands_return_errors() {
     for (op, target, input, exit, expected) in [
         (
             Op::Modify,
@@ -200,7 +200,7 @@ fn what_is_not_possible_is_said() {
 }
 
 #[test]
-fn create_answers_with_what_failed() {
+fn failed_create_returns_failed_elements() {
     let applied = run(
         &base(),
         Op::Create,
@@ -215,7 +215,7 @@ fn create_answers_with_what_failed() {
 }
 
 #[test]
-fn scores_are_counted_up_only_when_asked() {
+fn score_increments_require_the_score_flag() {
     let step = |text: &str, score| {
         let input = Element::new("cib").with("epoch", "5").with("x", text);
         let mut command = Command::new(Op::Modify, Target::Whole, Some(input));
@@ -239,7 +239,7 @@ fn scores_are_counted_up_only_when_asked() {
 }
 
 #[test]
-fn queries_answer() {
+fn queries_return_matching_elements() {
     let ask = |target: &str| {
         run(&base(), Op::Query, target, "")
             .answer
@@ -273,7 +273,7 @@ fn merging_matches_by_tag_and_id() {
 }
 
 #[test]
-fn merging_many_is_merging_each() {
+fn bulk_merge_equals_individual_merges() {
     let many = |from: usize, value: &str| {
         let child = |n| format!("<b id=\"{n}\" x=\"{value}\"/><c id=\"{n}\"/><b id-ref=\"{n}\"/>");
         (from..from + 30).map(child).collect::<Vec<_>>()
@@ -292,7 +292,7 @@ fn merging_many_is_merging_each() {
 }
 
 #[test]
-fn a_transaction_is_all_or_nothing() {
+fn transaction_is_atomic() {
     let good = Command::create(
         "constraints",
         element(r#"<rsc_location id="l" rsc="a" node="n1" score="5"/>"#),
@@ -312,7 +312,7 @@ fn a_transaction_is_all_or_nothing() {
 }
 
 #[test]
-fn a_dry_run_changes_nothing_and_shows_all() {
+fn dry_run_returns_preview_without_changes() {
     let mut command = Command::modify("nodes", element(r#"<node id="1" type="member"/>"#));
     command.flags.dry_run = true;
     let applied = apply(&base(), &command);
@@ -321,7 +321,7 @@ fn a_dry_run_changes_nothing_and_shows_all() {
 }
 
 #[test]
-fn patches_count_as_they_say() {
+fn patch_applies_its_version_numbers() {
     let old = base();
     let new = run(&old, Op::Modify, "nodes", r#"<node id="1" type="member"/>"#);
     let patch = new.patch.unwrap();
@@ -341,7 +341,7 @@ fn patches_count_as_they_say() {
 }
 
 #[test]
-fn commands_survive_being_stored() {
+fn commands_round_trip_through_serialization() {
     let command = Command::transaction(vec![Command::modify(
         "status",
         element("<a b=\"&lt;&#xA;\"/>"),
@@ -351,7 +351,7 @@ fn commands_survive_being_stored() {
 }
 
 #[test]
-fn a_status_write_shares_everything_else() {
+fn status_write_shares_the_configuration_subtree() {
     let old = base();
     let new = run(
         &old,
@@ -419,7 +419,7 @@ mod random {
         })
     }
 
-    /// What the version must be, said once more and without the code that says it. // rules/cluster §1.2
+    /// Checks the version against an independent statement of the rules. // rules/cluster §1.2
     fn check(old: &Cib, command: &Command, applied: &Applied) -> Result<(), TestCaseError> {
         let (before, after) = (old.version(), applied.cib.version());
         let Some(patch) = &applied.patch else {
@@ -450,7 +450,7 @@ mod random {
         #![proptest_config(ProptestConfig::with_cases(150))]
 
         #[test]
-        fn any_history_counts_and_is_the_same_twice(commands in proptest::collection::vec(any_command(), 1..12)) {
+        fn any_history_is_versioned_and_deterministic(commands in proptest::collection::vec(any_command(), 1..12)) {
             let (mut one, mut other) = (base(), base());
             for command in &commands {
                 let applied = apply(&one, command);

@@ -1,11 +1,11 @@
-//! Whom a constraint is about.
+//! Resources referenced by a constraint.
 
 use crate::xml::Element;
 
-/// The attributes by which a constraint names resources. Sets name more.
+/// Constraint attributes that reference a resource. Resource sets can reference more.
 pub const ENDS: [&str; 4] = ["rsc", "with-rsc", "first", "then"];
 
-/// The resources that a constraint names, by attributes and in sets.
+/// Returns the resources that a constraint references in its attributes and sets.
 pub fn named(constraint: &Element) -> impl Iterator<Item = &str> {
     let ends = ENDS.iter().filter_map(|end| constraint.get(end));
     let in_sets = constraint

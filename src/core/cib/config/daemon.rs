@@ -1,20 +1,20 @@
-//! Which of Pacemaker's daemons a cluster option belongs to. We are one program, but clients ask each daemon by its name
-//! what options it has.
+//! Maps cluster options to Pacemaker's daemons. Systole is a single binary, but clients query
+//! option metadata by daemon name.
 
 use super::options::{Audience, ClusterOption, OPTIONS};
 
 /// A daemon that has cluster options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Daemon {
-    /// Keeps the CIB.
+    /// The CIB manager.
     Based,
-    /// Joins nodes and walks transitions.
+    /// The controller, which joins nodes and executes transitions.
     Controld,
-    /// Decides what is done.
+    /// The scheduler.
     Schedulerd,
 }
 
-/// Options of what is decided belong to the scheduler; these do not.
+/// Controller options. Options that are not listed here or in `BASED` belong to the scheduler.
 const CONTROLD: &[&str] = &[
     "dc-version",
     "cluster-infrastructure",
@@ -35,7 +35,7 @@ const CONTROLD: &[&str] = &[
 const BASED: &[&str] = &["enable-acl", "cluster-ipc-limit"];
 
 impl ClusterOption {
-    /// The daemon that reads it.
+    /// Returns the daemon that reads this option.
     pub fn daemon(&self) -> Daemon {
         if CONTROLD.contains(&self.name) {
             Daemon::Controld
@@ -48,7 +48,7 @@ impl ClusterOption {
 }
 
 impl Daemon {
-    /// Its options, in the order of the table.
+    /// Returns the daemon's options in table order.
     pub fn options(self) -> impl Iterator<Item = &'static ClusterOption> {
         OPTIONS
             .iter()

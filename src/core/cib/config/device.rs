@@ -1,5 +1,5 @@
-//! Parameters that every fence device has beside those of its agent. They are for the fencer, agents do not get them.
-//! // rules/cluster §16
+//! Parameters common to all fence devices. The fencer reads them and does not pass them to the
+//! agent. // rules/cluster §16
 
 use super::options::{
     Audience::{self, Advanced, Everyone},
@@ -24,7 +24,7 @@ const fn option(
     }
 }
 
-/// All of them, in the order in which tools list them.
+/// All common parameters, in the order in which tools list them.
 pub const PARAMETERS: &[ClusterOption] = &[
     option(
         "pcmk_host_argument",

@@ -1,25 +1,25 @@
-//! The cluster's own machines in its configuration: whether the `<nodes>` of a document let each of them take part in what is
-//! decided, and how a configuration from elsewhere gets them.
+//! Cluster members in the `<nodes>` section: checks that the policy engine sees every member, and
+//! adapts an imported configuration to the current members.
 //!
-//! The policy reads `<node>` elements from the first on and stops at one of a type that it does not know, such as the `normal`
-//! of old schemas. Orders go to the member that has the id and the name of the element.
+//! The policy engine reads `<node>` elements in order and stops at the first unknown type, such as
+//! `normal` from old schemas. Commands are sent to the member whose id and name match the element.
 
 use std::fmt;
 
 use crate::xml::Element;
 
-/// Why a member would not take part.
+/// The reason why a member would be excluded from scheduling.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeftOut {
-    /// There is no `<node>` with its id.
+    /// No `<node>` has the member's id.
     Missing,
-    /// The one with its id has this name.
+    /// The `<node>` with the member's id has this other name.
     Renamed(String),
-    /// Its own has a type that means nothing.
+    /// The member's `<node>` has an unknown type.
     Type(String),
-    /// One that stands before it has such a type: its id, and the type.
+    /// An earlier `<node>` has an unknown type. Holds its id and type.
     Behind(String, String),
-    /// Another id has its name, too.
+    /// A `<node>` with this other id has the same name.
     Twice(String),
 }
 
@@ -41,7 +41,7 @@ impl fmt::Display for LeftOut {
     }
 }
 
-/// What keeps the member of this id and name out of the decisions that follow from these `<nodes>`.
+/// Returns the reason, if any, why these `<nodes>` exclude the given member from scheduling.
 pub fn left_out(nodes: Option<&Element>, id: &str, name: &str) -> Option<LeftOut> {
     let mut own = None;
     let mut twice = None;
@@ -79,9 +79,9 @@ fn is_known(kind: &str) -> bool {
         .any(|known| kind.eq_ignore_ascii_case(known))
 }
 
-/// The `<nodes>` for a configuration that was written for other machines, or for none: nodes come and go with the machines, not
-/// with the configuration, so they are those of `now`. What `new` says about a node of the same name holds for it. Remote nodes
-/// are part of the configuration.
+/// Returns the `<nodes>` section for an imported configuration. Membership does not depend on the
+/// configuration, so the nodes come from `now`. A node with the same name in `new` supplies the
+/// child elements. Remote nodes are configuration and are also taken from `new`.
 pub fn kept(now: &Element, new: Option<&Element>) -> Element {
     let theirs = || new.into_iter().flat_map(|it| it.children_named("node"));
     let is_remote = |node: &Element| {
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_takes_part_with_its_id_its_name_and_a_type_of_today() {
+    fn member_needs_matching_id_name_and_known_type() {
         let why = |inner: &str| left_out(Some(&nodes(inner)), "2", "b");
         let own = r#"<node id="2" uname="b"/>"#;
         assert_eq!(why(own), None);
@@ -148,14 +148,14 @@ mod tests {
             why(&format!(r#"<node id="1084" uname="B"/>{own}"#)),
             Some(LeftOut::Twice("1084".into()))
         );
-        // What stands behind one that stops the reading is not there at all.
+        // Nodes after one with an unknown type are ignored.
         let behind =
             format!(r#"{own}<node id="7" uname="p" type="ping"/><node id="8" uname="b"/>"#);
         assert_eq!(why(&behind), None);
     }
 
     #[test]
-    fn a_configuration_from_elsewhere_gets_the_machines_that_there_are() {
+    fn imported_configuration_keeps_current_members() {
         let now =
             nodes(r#"<node id="1" uname="a"><utilization id="u"/></node><node id="2" uname="b"/>"#);
         let new = nodes(

@@ -1,7 +1,9 @@
-//! The configuration as types, as far as more than one room asks; rules are not evaluated here.
-//! Enters: elements of `<configuration>`.
-//! Leaves: the table of cluster options and their values; nodes; constraints that move and ban made; fencing levels; where ids are defined.
-//! May touch: nothing; pure.
+//! Typed views of the configuration that several modules share. Rules are not evaluated here.
+//!
+//! Inputs: elements of `<configuration>`.
+//! Outputs: cluster options and their values, nodes, move and ban constraints, fencing levels, and
+//! id definitions.
+//! Side effects: none.
 
 #[doc(hidden)]
 pub mod chains;

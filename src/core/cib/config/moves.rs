@@ -1,30 +1,30 @@
-//! The constraints that `move` and `ban` make, and when they end by themselves: a preference (or a ban) for one node in a
-//! rule that holds until a date.
+//! Location constraints created by `move` and `ban`. A constraint with a lifetime has a rule with
+//! an end date.
 
 use crate::terms::DateTime;
 use crate::xml::Element;
 
-/// What a constraint that a tool made asks for.
+/// A location constraint created by `move` or `ban`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Move {
-    /// The constraint.
+    /// The constraint id.
     pub id: String,
-    /// The resource.
+    /// The resource id.
     pub rsc: String,
-    /// The node that it is about, if one is named.
+    /// The node, if specified.
     pub node: Option<String>,
-    /// Off the node, not to it.
+    /// Whether this is a ban rather than a preference.
     pub ban: bool,
-    /// Only for this role.
+    /// The role that the constraint is limited to.
     pub role: Option<String>,
-    /// Seconds since 1970 when it ends; none when somebody has to clear it.
+    /// Expiry time in Unix seconds; `None` if the constraint must be cleared manually.
     pub until_s: Option<i64>,
-    /// The date as it is written.
+    /// The expiry date as written in the CIB.
     pub until: Option<String>,
 }
 
 impl Move {
-    /// Reads a constraint, if move or ban made it.
+    /// Parses a constraint. Returns `None` unless `move` or `ban` created it.
     pub fn of(constraint: &Element, now_s: i64) -> Option<Move> {
         let id = constraint.id()?;
         let prefer = id.starts_with("cli-prefer-");
@@ -55,7 +55,7 @@ impl Move {
         })
     }
 
-    /// Those of a CIB, in document order.
+    /// Returns all move and ban constraints in document order.
     pub fn all(cib: &Element, now_s: i64) -> Vec<Move> {
         let constraints = cib.descend(&["configuration", "constraints"]);
         let all = constraints.into_iter().flat_map(Element::children);
@@ -63,13 +63,13 @@ impl Move {
             .collect()
     }
 
-    /// Its time is over: it does nothing any more.
+    /// Whether the constraint has expired.
     pub fn is_over(&self, now_s: i64) -> bool {
         self.until_s.is_some_and(|end| end <= now_s)
     }
 }
 
-/// The end, when it is the one thing that the constraint's only rule says of time.
+/// Returns the end date, if it is the only time condition in the constraint's only rule.
 fn end_of(constraint: &Element) -> Option<&str> {
     let mut rules = constraint.children_named("rule");
     let rule = rules.next()?;
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ban_with_a_lifetime_ends_by_itself() {
+    fn ban_with_lifetime_expires() {
         let text = ruled("<date_expression id='d' operation='lt' end='1970-01-01 00:01:00Z'/>");
         let ban = read(&text).expect("made by ban");
         assert_eq!((ban.rsc.as_str(), ban.node.as_deref()), ("db", Some("n1")));
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_lifetime_or_with_a_rule_of_somebody_else_it_stays() {
+    fn constraint_without_lifetime_or_with_custom_rule_never_expires() {
         let plain =
             "<rsc_location id='cli-prefer-db' rsc='db' role='Started' node='n2' score='INFINITY'/>";
         let wish = read(plain).expect("made by move");

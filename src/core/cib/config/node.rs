@@ -1,28 +1,28 @@
-//! Nodes as configured.
+//! Configured nodes.
 
 use crate::{cib::Cib, xml::Element};
 
-/// What kind of node it is.
+/// The node type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// Runs the cluster software.
     Member,
     /// Runs the remote executor only.
     Remote,
-    /// Something older or unknown.
+    /// An obsolete or unknown type.
     Other,
 }
 
 /// One `<node>`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Node<'a> {
-    /// Its id; the number it has in Raft, or the name for remote nodes.
+    /// The Raft node id, or the name for a remote node.
     pub id: &'a str,
-    /// Its name.
+    /// The node name.
     pub name: &'a str,
-    /// What kind it is.
+    /// The node type.
     pub kind: Kind,
-    /// The element.
+    /// The `<node>` element.
     pub element: &'a Element,
 }
 
@@ -44,7 +44,7 @@ pub fn all(cib: &Cib) -> impl Iterator<Item = Node<'_>> {
     })
 }
 
-/// The node of this name (or id), without regard to case.
+/// Finds a node by name or id, ignoring case.
 pub fn find<'a>(cib: &'a Cib, name: &str) -> Option<Node<'a>> {
     let by_name = all(cib).find(|node| node.name.eq_ignore_ascii_case(name));
     by_name.or_else(|| all(cib).find(|node| node.id.eq_ignore_ascii_case(name)))

@@ -1,14 +1,15 @@
-//! Sets of names and values (`meta_attributes`, `instance_attributes`, `cluster_property_set`, ...), for those who ask
-//! before any rule can be evaluated: sets that have a rule are left out. // rules/input §4
+//! Name-value sets (`meta_attributes`, `instance_attributes`, `cluster_property_set`, ...) for
+//! callers that cannot evaluate rules. Sets with a rule are skipped. // rules/input §4
 
 use std::collections::BTreeMap;
 
 use crate::{cib::Cib, terms::Score, xml::Element};
 
-/// The set that tools write cluster options to; it comes before all others.
+/// The set that tools write cluster options to. It takes precedence over all others.
 pub const BOOTSTRAP: &str = "cib-bootstrap-options";
 
-/// The sets of this name in a parent, the one that wins first. References are followed below `top`.
+/// Returns the parent's sets with this tag, highest precedence first. References are resolved
+/// within `top`.
 pub fn sets<'a>(top: &'a Element, parent: &'a Element, tag: &str) -> Vec<&'a Element> {
     let mut sets: Vec<&Element> = parent
         .children()
@@ -16,7 +17,7 @@ pub fn sets<'a>(top: &'a Element, parent: &'a Element, tag: &str) -> Vec<&'a Ele
         .filter_map(|set| resolve(top, set))
         .filter(|set| set.child("rule").is_none())
         .collect();
-    // A later set wins over an earlier one of the same score.
+    // With equal scores, the later set takes precedence.
     sets.reverse();
     sets.sort_by_key(|set| {
         let score = set.get("score").and_then(Score::parse).unwrap_or_default();
@@ -25,7 +26,7 @@ pub fn sets<'a>(top: &'a Element, parent: &'a Element, tag: &str) -> Vec<&'a Ele
     sets
 }
 
-/// Names and values in force in a parent.
+/// Returns the effective name-value pairs of a parent.
 pub fn values<'a>(top: &'a Element, parent: &'a Element, tag: &str) -> BTreeMap<&'a str, &'a str> {
     let mut out = BTreeMap::new();
     for (name, value) in sets(top, parent, tag)
@@ -41,7 +42,7 @@ pub fn values<'a>(top: &'a Element, parent: &'a Element, tag: &str) -> BTreeMap<
     out
 }
 
-/// The value in force of one name in a parent.
+/// Returns the effective value of one name in a parent.
 pub fn value<'a>(top: &'a Element, parent: &'a Element, tag: &str, name: &str) -> Option<&'a str> {
     values(top, parent, tag).get(name).copied()
 }
@@ -60,7 +61,7 @@ pub fn pairs<'a>(top: &'a Element, set: &'a Element) -> impl Iterator<Item = (&'
     })
 }
 
-/// The element itself, or the only one that its `id-ref` names.
+/// Returns the element, or the target of its `id-ref` if that is unique.
 pub fn resolve<'a>(top: &'a Element, element: &'a Element) -> Option<&'a Element> {
     let Some(reference) = element.get("id-ref") else {
         return Some(element);

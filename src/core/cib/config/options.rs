@@ -1,26 +1,26 @@
-//! The table of cluster options: name, type, default, help. Whoever needs an option, its default or its old name asks here.
+//! The table of cluster options: name, former name, type, default and help text.
 
 use crate::{
     cib::{Cib, config::nvset},
     terms::{Score, span, text},
 };
 
-/// What a value must look like.
+/// The type of an option's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Yes or no.
+    /// A boolean.
     Boolean,
-    /// A number, or an infinity.
+    /// An integer or an infinity.
     Integer,
-    /// A number of at least 0.
+    /// A non-negative integer.
     Count,
     /// A score.
     Score,
-    /// A time span.
+    /// A duration.
     Duration,
-    /// A time span within these limits, in milliseconds.
+    /// A duration within these bounds, in milliseconds.
     DurationBetween(u64, u64),
-    /// A time span, or a negative number for "work it out".
+    /// A duration, or a negative number to derive it automatically.
     Timeout,
     /// A number with `%`.
     Percentage,
@@ -28,49 +28,50 @@ pub enum Kind {
     Text,
     /// A version.
     Version,
-    /// One of these words.
+    /// One of these keywords.
     Choice(&'static [&'static str]),
 }
 
 /// One cluster option.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterOption {
-    /// Its name.
+    /// The option name.
     pub name: &'static str,
-    /// The name it had before, which still counts.
+    /// The former name, which is still accepted.
     pub old_name: Option<&'static str>,
-    /// What its value must look like.
+    /// The value type.
     pub kind: Kind,
-    /// Its value when nobody set it.
+    /// The default value.
     pub default: Option<&'static str>,
-    /// What it does.
+    /// The help text.
     pub help: &'static str,
-    /// Who may want to set it.
+    /// The intended users.
     pub audience: Audience,
 }
 
-/// How the help of an option begins that is understood and rules nothing here.
+/// Help text prefix of options that are accepted but have no effect in Systole.
 const NO_EFFECT: &str = "No effect here: ";
 
 impl ClusterOption {
-    /// What takes the place of an option that rules nothing here; none for one that does what it says.
+    /// Returns the explanation of what replaces an option that has no effect; `None` for other
+    /// options.
     pub fn instead(&self) -> Option<&'static str> {
         self.help.strip_prefix(NO_EFFECT)
     }
 }
 
-/// For whom an option is.
+/// The intended users of an option.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Audience {
-    /// Everybody.
+    /// General use.
     Everyone,
-    /// People who know why.
+    /// Advanced use only.
     Advanced,
-    /// Nobody: the cluster sets it itself.
+    /// Set by the cluster itself.
     Cluster,
-    /// Nobody any more.
+    /// Deprecated.
     Deprecated,
-    /// Everybody; Pacemaker has no such option, so its tools do not list it.
+    /// General use, specific to Systole. Pacemaker-compatible tools do not list it.
     Systole,
 }
 
@@ -513,7 +514,7 @@ pub const OPTIONS: &[ClusterOption] = &[
     )),
 ];
 
-/// The option of this name, old names included.
+/// Finds an option by its current or former name.
 pub fn find(name: &str) -> Option<&'static ClusterOption> {
     OPTIONS
         .iter()
@@ -521,7 +522,7 @@ pub fn find(name: &str) -> Option<&'static ClusterOption> {
 }
 
 impl Kind {
-    /// Whether the value is one.
+    /// Whether the value is valid for this type.
     pub fn accepts(self, value: &str) -> bool {
         let number = || text::integer(value).is_some() || Score::parse(value).is_some();
         match self {
@@ -537,12 +538,13 @@ impl Kind {
                 value.trim_end().ends_with('%') && text::integer(value).is_some_and(|n| n >= 0)
             }
             Kind::Text | Kind::Version => true,
-            // Quirk: the fencing action is the one choice in which case counts; it is checked where it is used.
+            // Quirk: the fencing action is the only case-sensitive choice. Its case is checked
+            // where it is used.
             Kind::Choice(words) => words.iter().any(|word| word.eq_ignore_ascii_case(value)),
         }
     }
 
-    /// What a value must be, for a message.
+    /// Describes the valid values, for use in messages.
     pub fn describe(self) -> String {
         match self {
             Kind::Boolean => "true or false".into(),
@@ -560,7 +562,8 @@ impl Kind {
     }
 }
 
-/// The value that is set under the option's name or its old one, valid or not. Sets with rules do not count.
+/// Returns the unvalidated value set under the option's current or former name. Sets with rules are
+/// ignored.
 pub fn configured<'a>(cib: &'a Cib, name: &str) -> Option<&'a str> {
     let set = |name: &str| nvset::cluster_option(cib, name);
     match find(name) {
@@ -569,7 +572,7 @@ pub fn configured<'a>(cib: &'a Cib, name: &str) -> Option<&'a str> {
     }
 }
 
-/// The value in force: what is set, if it is valid, else the default.
+/// Returns the effective value: the configured one if it is valid, otherwise the default.
 pub fn value<'a>(cib: &'a Cib, name: &str) -> Option<&'a str> {
     let option = find(name);
     let valid = |value: &&str| option.is_none_or(|option| option.kind.accepts(value));
@@ -578,22 +581,22 @@ pub fn value<'a>(cib: &'a Cib, name: &str) -> Option<&'a str> {
         .or_else(|| option.and_then(|option| option.default))
 }
 
-/// The value of a yes-or-no option.
+/// Returns the value of a boolean option.
 pub fn boolean(cib: &Cib, name: &str) -> bool {
     text::is_true(value(cib, name))
 }
 
-/// The value of a time span in milliseconds.
+/// Returns the value of a duration option in milliseconds.
 pub fn span_ms(cib: &Cib, name: &str) -> u64 {
     span::ms_or_zero(value(cib, name))
 }
 
-/// The time that is set, in milliseconds; none if nobody set one that can be read.
+/// Returns the configured duration in milliseconds, or `None` if it is unset or unparsable.
 pub fn duration_ms(cib: &Cib, name: &str) -> Option<u64> {
     configured(cib, name).and_then(|value| span::parse_ms(value).ok())
 }
 
-/// The value of a number.
+/// Returns the value of an integer option.
 pub fn integer(cib: &Cib, name: &str) -> i64 {
     let value = value(cib, name);
     let infinity = || value.and_then(Score::parse).map(i64::from);
@@ -627,7 +630,7 @@ mod tests {
     }
 
     #[test]
-    fn old_names_and_defaults() {
+    fn former_names_and_defaults_apply() {
         let cib = with(&set("a", "", "stonith-enabled", "false"));
         assert!(!boolean(&cib, "fencing-enabled"));
         assert!(!boolean(&cib, "stonith-enabled"));
@@ -641,7 +644,7 @@ mod tests {
     }
 
     #[test]
-    fn later_and_higher_sets_win() {
+    fn later_and_higher_scored_sets_take_precedence() {
         let two = set("a", "", "batch-limit", "1") + &set("b", "", "batch-limit", "2");
         assert_eq!(integer(&with(&two), "batch-limit"), 2);
         let scored =

@@ -1,8 +1,9 @@
-//! Fencing levels: which devices must work together to fence whom, and what is tried next.
+//! Fencing topology: the devices that must all succeed to fence a target, and the levels to fall
+//! back to.
 
 use crate::{cib::Cib, terms::text, xml::Element};
 
-/// Whom a level is for.
+/// The nodes that a fencing level applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
     /// The node of this name.
@@ -16,17 +17,17 @@ pub enum Target {
 /// One `<fencing-level>`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Level {
-    /// Its id.
+    /// The level's id.
     pub id: String,
-    /// Whom it is for.
+    /// The nodes that the level applies to.
     pub target: Target,
     /// 1 to 9; the lowest is tried first.
     pub index: u32,
-    /// All of these must succeed.
+    /// The devices, all of which must succeed.
     pub devices: Vec<String>,
 }
 
-/// The levels in document order; those that can't be read are left out.
+/// Returns the levels in document order, skipping invalid ones.
 pub fn levels(cib: &Cib) -> Vec<Level> {
     let topology = cib
         .section("fencing-topology")

@@ -1,9 +1,10 @@
-//! Comparing two documents. What is shared is skipped by address, so comparing a CIB with its successor costs what the
-//! change cost.
+//! Computes the difference between two documents. Shared subtrees are skipped by pointer
+//! comparison, so diffing a CIB against its successor costs time proportional to the change.
 //!
-//! Elements are the same by name and id (those without an id by their order), comments by text and place. Moved is what
-//! has another rank among those that stayed. Where a path would not tell siblings apart, all of them are deleted and
-//! created anew: a patch must lead exactly to where it says.
+//! Elements are matched by tag and id (by order if they have no id), comments by text and position.
+//! An element has moved if its rank among the retained siblings changed. If a path would be
+//! ambiguous among siblings, all of them are deleted and recreated, so that the patch reproduces
+//! the target exactly.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,18 +17,18 @@ use crate::{
     xml::{Element, Node},
 };
 
-/// What changed, the order of attributes not counting.
+/// Returns the changes, ignoring attribute order.
 pub fn diff(old: &Element, new: &Element) -> Patch {
     make(old, new, false)
 }
 
-/// What changed, the order of attributes counting.
+/// Returns the changes, including changes of attribute order.
 pub fn diff_in_order(old: &Element, new: &Element) -> Patch {
     make(old, new, true)
 }
 
 impl Patch {
-    /// Replaces what it says about the root's attributes and versions: they are settled last.
+    /// Recomputes the root's attribute change and the versions, which are finalized last.
     pub(in super::super) fn set_root_change(&mut self, old: &Element, new: &Element) {
         let path = path_below("", new);
         self.changes
@@ -62,7 +63,7 @@ fn make(old: &Element, new: &Element, in_order: bool) -> Patch {
     }
 }
 
-/// A counter that is missing is written as 1.
+/// Reads the version, treating a missing counter as 1.
 fn version_of(root: &Element) -> Version {
     let read = |name| {
         root.get(name)
@@ -88,7 +89,7 @@ fn key(element: &Element) -> Key<'_> {
     (element.tag(), element.id())
 }
 
-/// Old and new places of nodes that are the same.
+/// Old and new positions of matching nodes.
 type Pairs = Vec<(usize, usize)>;
 
 impl Differ {
@@ -100,8 +101,8 @@ impl Differ {
             .extend(attribute_change(old, new, path, self.in_order));
         let (old, new) = (old.nodes(), new.nodes());
         let pairs = self.pairs(old, new);
-        // What is gone is told in the order of the old document, at whatever depth it was.
-        // Nothing is waiting to be told here: whoever went deeper takes what was found there.
+        // Deletions are reported in the old document's order, at any depth. `self.deletions` is
+        // empty here, because each caller takes the deletions found by its recursive call.
         let mut gone: Vec<(usize, Vec<Change>)> = deleted(old, &pairs, path);
         let moved = moved(&pairs);
         let mut pairs = pairs.iter().peekable();
@@ -138,10 +139,10 @@ impl Differ {
         self.deletions = gone.into_iter().flat_map(|(_, changes)| changes).collect();
     }
 
-    /// What stayed, in the order of the new place. What is left out was deleted or created.
+    /// Returns the retained nodes, ordered by new position. All others were deleted or created.
     fn pairs(&self, old: &[Node], new: &[Node]) -> Pairs {
         let mut pairs = match_nodes(old, new, &BTreeSet::new());
-        // Siblings that a path cannot tell apart must not be named by one.
+        // A change must not use a path that matches several siblings.
         let mut ambiguous: BTreeSet<Key<'_>> = BTreeSet::new();
         let mut names: Option<[Names<'_>; 2]> = None;
         loop {
@@ -169,7 +170,7 @@ impl Differ {
     }
 }
 
-/// Deletions of what has no counterpart, each with its place among the old siblings.
+/// Returns deletions for unmatched nodes, each with its position among the old siblings.
 fn deleted(old: &[Node], pairs: &Pairs, path: &str) -> Vec<(usize, Vec<Change>)> {
     let mut out = Vec::new();
     if pairs.len() == old.len() {
@@ -180,7 +181,7 @@ fn deleted(old: &[Node], pairs: &Pairs, path: &str) -> Vec<(usize, Vec<Change>)>
     for (index, node) in left.filter(|(index, _)| !stayed.contains(index)) {
         let change = match node {
             Node::Text(_) => continue,
-            // Its place when those before it are gone already.
+            // The position after the preceding deletions have been applied.
             Node::Comment(_) => Change::Delete {
                 path: format!("{path}/comment"),
                 position: Some(index - out.len()),
@@ -195,7 +196,7 @@ fn deleted(old: &[Node], pairs: &Pairs, path: &str) -> Vec<(usize, Vec<Change>)>
     out
 }
 
-/// Pairs of the same nodes, by new place. Elements of these keys have no counterpart.
+/// Pairs matching nodes, ordered by new position. Elements with a key in `without` stay unmatched.
 fn match_nodes(old: &[Node], new: &[Node], without: &BTreeSet<Key<'_>>) -> Pairs {
     let same = |a: &Node, b: &Node| match (a, b) {
         (Node::Element(a), Node::Element(b)) => {
@@ -231,7 +232,7 @@ fn match_nodes(old: &[Node], new: &[Node], without: &BTreeSet<Key<'_>>) -> Pairs
     pairs
 }
 
-/// New places of those whose rank among all that stayed has changed.
+/// Returns the new positions of nodes whose rank among the retained nodes changed.
 fn moved(pairs: &Pairs) -> BTreeSet<usize> {
     if pairs.windows(2).all(|two| two[0].0 < two[1].0) {
         return BTreeSet::new();
@@ -242,7 +243,7 @@ fn moved(pairs: &Pairs) -> BTreeSet<usize> {
     changed.map(|(_, at)| pairs[*at].1).collect()
 }
 
-/// Keys of elements that a change would name: gone, moved or different.
+/// Returns the keys of deleted, moved or modified elements.
 fn touched<'a>(
     old: &'a [Node],
     new: &'a [Node],
@@ -274,7 +275,7 @@ fn touched<'a>(
     out
 }
 
-/// How many siblings there are of each name.
+/// Sibling counts by tag and by key.
 struct Names<'a> {
     tags: BTreeMap<&'a str, usize>,
     keys: BTreeMap<Key<'a>, usize>,
@@ -290,7 +291,8 @@ impl<'a> Names<'a> {
         Self { tags, keys }
     }
 
-    /// Whether this key's path names more than one. An id tells apart, but "no id" also finds those with one.
+    /// Whether the key's path matches several siblings. A path without an id also matches elements
+    /// that have one.
     fn fits_many(&self, key: Key<'_>) -> bool {
         let (tag, id) = key;
         let fitting = match id {

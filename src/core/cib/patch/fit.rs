@@ -1,5 +1,5 @@
-//! Applying a patch: what it names is looked up by path, deletions and new attributes at once, then what is created or
-//! moved takes its place from the front to the back. // rules/cluster §3.4
+//! Applies a patch. Deletions and attribute changes are applied first; created and moved nodes are
+//! then inserted in order of position. // rules/cluster §3.4
 
 use super::{
     super::{Error, Version},
@@ -8,7 +8,7 @@ use super::{
 use crate::xml::{Element, Node, digest};
 
 impl Patch {
-    /// Whether it was made for a CIB of this version.
+    /// Checks that the patch applies to a CIB of this version.
     pub fn check_source(&self, current: Version) -> Result<(), Error> {
         let (Some(source), Some(target)) = (self.source, self.target) else {
             return Ok(());
@@ -34,7 +34,7 @@ impl Patch {
         Ok(())
     }
 
-    /// The result on this document. Versions are not looked at.
+    /// Applies the patch to a document without checking versions.
     pub fn apply(&self, old: &Element) -> Result<Element, Error> {
         let mut root = old.clone();
         let mut queue: Vec<&Change> = Vec::new();
@@ -48,7 +48,8 @@ impl Patch {
                 }
                 Change::Create { .. } => queue.push(change),
                 Change::Move { path, .. } => {
-                    // To the end of its siblings for now, so that it does not count before it has its place.
+                    // Park the node after its siblings so that it does not shift positions until it
+                    // is placed.
                     let place = locate(&root, path)?.ok_or_else(|| missing(path))?;
                     let (parent, index) = parent_of(&mut root, &place, path)?;
                     let node = parent.nodes_mut().remove(index);
@@ -68,7 +69,7 @@ impl Patch {
         Ok(root)
     }
 
-    /// Whether the result is what the sender had.
+    /// Checks the result against the sender's digest.
     pub fn check_digest(&self, result: &Element) -> Result<(), Error> {
         match &self.digest {
             Some(expected) if *expected != digest::v2(result) => Err(Error::DiffFailed(
@@ -147,7 +148,7 @@ fn missing(path: &str) -> Error {
     Error::DiffFailed(format!("there is no {path}"))
 }
 
-/// Indexes to the first element that a path names.
+/// Resolves a path to the child indexes of its first match.
 pub(super) fn locate(root: &Element, path: &str) -> Result<Option<Vec<usize>>, Error> {
     let steps = steps(path)?;
     let mut steps = steps.into_iter();
@@ -173,10 +174,10 @@ pub(super) fn locate(root: &Element, path: &str) -> Result<Option<Vec<usize>>, E
     Ok(Some(place))
 }
 
-/// A name and perhaps an id.
+/// A tag and an optional id.
 type Step<'a> = (&'a str, Option<&'a str>);
 
-/// The steps of a path; an id may contain anything but what ends it.
+/// Splits a path into steps. An id may contain anything except its terminator.
 fn steps(path: &str) -> Result<Vec<Step<'_>>, Error> {
     let invalid = || Error::Invalid(format!("`{path}` is not a path of a patch"));
     let mut rest = path;

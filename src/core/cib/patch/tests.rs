@@ -10,14 +10,14 @@ fn read(text: &str) -> Element {
     parse(text, &Limits::CIB).unwrap()
 }
 
-/// A recorded text, when the recorded cases are there.
+/// Loads a recorded document, if the recorded cases are available.
 fn recorded(name: &str) -> Option<Element> {
     let path = crate::fixtures::tool_cases()?.join(format!("cases/data/{name}.xml"));
     Some(parse(std::fs::read(path).unwrap(), &Limits::CIB).unwrap())
 }
 
 #[test]
-fn recorded_patches_are_made_and_fit() {
+fn recorded_patches_are_reproduced_and_apply() {
     let Some(old) = recorded("84cb87ab635c") else {
         return;
     };
@@ -34,13 +34,14 @@ fn recorded_patches_are_made_and_fit() {
         foreign.apply(&old).unwrap(),
         recorded("761e7952d780").unwrap()
     );
-    // The digest recorded there is of the recorded result, whose attribute order a patch by name does not bring.
+    // The recorded digest depends on the recorded attribute order, which a patch by attribute name
+    // does not preserve.
     let with_digest = Patch::from_element(&recorded("5942b45ca04c").unwrap()).unwrap();
     assert_eq!(with_digest.apply(&old).unwrap(), new);
 }
 
 #[test]
-fn a_patch_reads_as_it_was_written() {
+fn patch_round_trips_through_xml_and_json() {
     let old = read(r#"<cib epoch="1"><a id="1" x="1"/><b/><!-- c --></cib>"#);
     let new = read(r#"<cib epoch="2"><b/><a id="1" y="2"/><!-- d --><c/></cib>"#);
     let patch = diff(&old, &new);
@@ -51,7 +52,7 @@ fn a_patch_reads_as_it_was_written() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused() {
+fn inapplicable_patches_are_rejected() {
     let root = read(r#"<cib epoch="1"><a id="1"/></cib>"#);
     let refuse = |change: &str| {
         let patch = read(&format!(r#"<diff format="2">{change}</diff>"#));
@@ -107,7 +108,7 @@ fn what_does_not_fit_is_refused() {
 }
 
 #[test]
-fn versions_decide_whether_a_patch_is_old() {
+fn source_version_must_match() {
     let v = |a, e, n| Version {
         admin_epoch: a,
         epoch: e,
@@ -130,7 +131,7 @@ fn versions_decide_whether_a_patch_is_old() {
     assert!(patch.without_versions().check_source(v(9, 9, 9)).is_ok());
 }
 
-/// Documents with few names and ids, so that what is compared has much in common, duplicates included.
+/// Generates documents from few tags and ids, so that they overlap heavily and contain duplicates.
 fn any_document() -> impl Strategy<Value = Element> {
     let head = (
         proptest::sample::select(vec!["a", "b", "c"]),
@@ -168,7 +169,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(600))]
 
     #[test]
-    fn a_patch_leads_where_it_says(a in any_document(), b in any_document()) {
+    fn applying_a_diff_reproduces_the_target(a in any_document(), b in any_document()) {
         let patch = diff(&a, &b);
         prop_assert_eq!(&patch.apply(&a).unwrap(), &b, "{}", write::pretty(&patch.to_element()));
         let over_the_wire = parse(write::compact(&patch.to_element()), &Limits::CIB).unwrap();
@@ -178,13 +179,13 @@ proptest! {
     }
 
     #[test]
-    fn with_order_the_bytes_are_the_same(a in any_document(), b in any_document()) {
+    fn ordered_diff_reproduces_the_exact_bytes(a in any_document(), b in any_document()) {
         let result = diff_in_order(&a, &b).apply(&a).unwrap();
         prop_assert_eq!(write::compact(&result), write::compact(&b));
     }
 
     #[test]
-    fn no_patch_makes_it_panic(a in any_document(), path in "[/a-c\\[\\]@id='12]{0,20}", position in 0usize..9) {
+    fn arbitrary_patches_do_not_panic(a in any_document(), path in "[/a-c\\[\\]@id='12]{0,20}", position in 0usize..9) {
         for operation in ["create", "modify", "delete", "move"] {
             let change = Element::new("change")
                 .with("operation", operation)

@@ -7,7 +7,7 @@ use super::{
 use crate::xml::{Element, Node};
 
 impl Patch {
-    /// As clients exchange it.
+    /// Converts the patch to the XML that clients exchange.
     pub fn to_element(&self) -> Element {
         let mut root = Element::new("diff")
             .with("format", "2")
@@ -24,7 +24,7 @@ impl Patch {
         root
     }
 
-    /// From what a client sent.
+    /// Parses a patch sent by a client.
     pub fn from_element(root: &Element) -> Result<Self, Error> {
         let format = root.get("format");
         if !root.is("diff") || format != Some("2") {
@@ -35,7 +35,8 @@ impl Patch {
         let read = |tag| version.and_then(|v| v.child(tag)).map(Version::of);
         let mut changes = Vec::new();
         for change in root.children_named("change") {
-            // Tools write changes of what no configuration has, such as its text; they have no operation.
+            // Tools also emit changes without an operation, for content such as text that a
+            // configuration does not have. Skip them.
             if change.has("operation") {
                 changes.push(Change::from_element(change)?);
             }

@@ -1,9 +1,10 @@
-//! The table as RELAX NG, for programs that learn from such files what a CIB may hold: shells take from them the words of
-//! their language, editors check with them.
+//! Generates RELAX NG grammars from the schema table. Shells derive their keywords from these
+//! files, and editors validate with them.
 //!
-//! A grammar is made from the same table as our own check, one for each schema that we know. What the table can't say,
-//! this or that attribute, both or neither, is said here a second time, as the choices of a grammar. Two things no grammar
-//! says: what kind of element a reference must lead to, and that a constraint is not about one resource twice.
+//! There is one grammar per known schema, built from the same table as our validator. Alternative
+//! and co-dependent attributes, which the table cannot express, are repeated here as grammar
+//! choices. A grammar cannot check the element type that a reference points to, or that a
+//! constraint names two different resources.
 
 use crate::xml::{Element, Node, write};
 
@@ -15,7 +16,7 @@ use super::{
 const NAMESPACE: &str = "http://relaxng.org/ns/structure/1.0";
 const TYPES: &str = "http://www.w3.org/2001/XMLSchema-datatypes";
 
-/// The grammar of a schema.
+/// Returns the grammar for a schema version.
 pub(super) fn grammar(version: (u32, u32)) -> String {
     let mut root = Element::new("grammar")
         .with("xmlns", NAMESPACE)
@@ -68,7 +69,8 @@ fn group(patterns: impl IntoIterator<Item = Element>) -> Element {
     wrapped("group", patterns)
 }
 
-/// Any element, with anything in it: programs write the status, and newer ones write more.
+/// Pattern for any element with any content. Used for the status section, which newer software may
+/// extend.
 fn anything() -> Element {
     let attribute =
         Element::new("attribute").with_children([Element::new("anyName"), Element::new("text")]);
@@ -81,7 +83,7 @@ fn anything() -> Element {
         .with_children([Element::new("anyName"), wrapped("zeroOrMore", [inside])])
 }
 
-/// What an element may have, for one schema.
+/// An element's content model in one schema version.
 struct Content {
     tag: &'static str,
     rules: &'static Rules,
@@ -112,7 +114,8 @@ impl Content {
         patterns
     }
 
-    /// Attributes that depend on each other, as one pattern; the names are those that are dealt with by it.
+    /// Returns patterns for interdependent attributes, each with the attribute names that it
+    /// covers.
     fn choices(&self) -> Vec<(Vec<&'static str>, Element)> {
         let (must, may) = (|name: &str| self.must(name), |name: &str| self.may(name));
         let one_of = |a, b| (vec![a, b], choice([must(a), must(b)]));
@@ -170,7 +173,8 @@ impl Content {
         }
     }
 
-    /// Which agent; only ocf has providers that must be named. A primitive may take it from a template.
+    /// Pattern for the agent attributes. Only `ocf` requires a provider. A primitive may use a
+    /// template instead.
     fn agent(&self, may_use_template: bool) -> (Vec<&'static str>, Element) {
         let ocf = word("ocf");
         let class = |pattern| {
@@ -197,7 +201,7 @@ impl Content {
         (names, choice(ways))
     }
 
-    /// The attributes by which a constraint says what it is about.
+    /// Returns the attributes that specify a constraint's subject.
     fn about_what(&self) -> &'static [&'static str] {
         match self.tag {
             "rsc_location" => &["rsc", "rsc-pattern", "node", "score"],
@@ -208,10 +212,11 @@ impl Content {
         }
     }
 
-    /// What a constraint is about: resources by name, or sets of them; a location also where, by a node or by rules.
+    /// Pattern for a constraint's subject: named resources or resource sets and, for a location, a
+    /// node or rules.
     fn about(&self) -> Element {
         let (must, may) = (|name: &str| self.must(name), |name: &str| self.may(name));
-        // With names, and with sets in place of them.
+        // One alternative with resource names, one with resource sets.
         let subjects: [Vec<Element>; 2] = match self.tag {
             "rsc_location" => [
                 vec![choice([
@@ -253,7 +258,7 @@ impl Content {
         choice(ways)
     }
 
-    /// How often a child may be there, as the name of a pattern; an empty one is exactly once.
+    /// Returns the name of the pattern for a child's cardinality. An empty name means exactly once.
     fn often(&self, child: &Child) -> Option<&'static str> {
         Some(match (self.tag, child.name) {
             ("group", "primitive") => "oneOrMore",
@@ -263,10 +268,10 @@ impl Content {
         })
     }
 
-    /// The children in any order.
+    /// Pattern for the children, in any order.
     fn children(&self, often: impl Fn(&Child) -> Option<&'static str>) -> Option<Element> {
         let mut patterns = Vec::new();
-        // Of these exactly one.
+        // Exactly one of these children is required.
         let only: &[&str] = match self.tag {
             "clone" | "master" => &["primitive", "group"],
             "bundle" => &["docker", "podman", "rkt"],
@@ -325,7 +330,8 @@ fn attribute(rule: &Attribute) -> Element {
         })
 }
 
-/// What a value may be. Words come first, in the spelling that programs offer to people; then other spellings.
+/// Pattern for a value. Canonical keywords come first, because tools offer them to users; other
+/// spellings follow.
 fn value(kind: &Kind) -> Element {
     let words = |words: &[&str]| -> Vec<Element> { words.iter().map(|text| word(text)).collect() };
     match kind {
@@ -386,7 +392,7 @@ fn with_text(mut element: Element, text: &str) -> Element {
     element
 }
 
-/// A pattern for words that may be written in any case.
+/// Returns a regular expression that matches the keywords case-insensitively.
 fn in_any_case(words: &[&str]) -> String {
     let letter = |c: char| match c.is_ascii_alphabetic() {
         true => format!("[{}{}]", c.to_ascii_uppercase(), c.to_ascii_lowercase()),

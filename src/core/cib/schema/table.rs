@@ -1,5 +1,9 @@
-//! The table: `ELEMENT | ATTRIBUTES | CHILDREN`. Behind a name, `!` is "must be there, once", `?` is "at most once", `:`
-//! begins the kind of a value, `~` before the kind says that Pacemaker takes any text there, and `<N` or `>N.M` say that only schemas before or from a version on have it.
+//! The schema table, with rows of the form `ELEMENT | ATTRIBUTES | CHILDREN`. Suffixes on a name:
+//!
+//! - `!`: required, exactly once
+//! - `?`: at most once
+//! - `:`: introduces the value type; `~` before the type means that Pacemaker accepts any text
+//! - `<N` and `>N.M`: only in schemas before, or starting from, that version
 
 use std::sync::LazyLock;
 
@@ -8,7 +12,7 @@ use indexmap::IndexMap;
 
 use super::Referent;
 
-/// What an element may have.
+/// The attributes and children allowed in an element.
 #[derive(Debug)]
 pub(super) struct Rules {
     pub(super) attributes: Vec<Attribute>,
@@ -20,7 +24,7 @@ pub(super) struct Attribute {
     pub(super) name: &'static str,
     pub(super) required: bool,
     pub(super) kind: Kind,
-    /// Whether any text will do; what is not of its kind counts as if it were not there.
+    /// Whether any text is accepted. A value of the wrong type is treated as unset.
     pub(super) any_text: bool,
     span: Versions,
 }
@@ -29,12 +33,12 @@ pub(super) struct Attribute {
 pub(super) struct Child {
     pub(super) name: &'static str,
     pub(super) required: bool,
-    /// Whether there may be only one.
+    /// Whether at most one is allowed.
     pub(super) once: bool,
     span: Versions,
 }
 
-/// From this version on, and before that one.
+/// A half-open range of schema versions.
 #[derive(Debug, Clone, Copy)]
 struct Versions {
     from: (u32, u32),
@@ -59,7 +63,7 @@ impl Child {
     }
 }
 
-/// What a value must be.
+/// The type of an attribute value.
 #[derive(Debug)]
 pub(super) enum Kind {
     Text,
@@ -73,7 +77,7 @@ pub(super) enum Kind {
     Choice(Vec<&'static str>),
 }
 
-/// What a constraint can be about.
+/// Elements that a constraint can reference.
 pub(super) const RESOURCES: [&str; 7] = [
     "primitive",
     "group",
@@ -178,7 +182,7 @@ select_attributes || attribute
 attribute | id:id! name! |
 ";
 
-/// Rules by element, in order of their names.
+/// Rules by element, sorted by tag.
 pub(super) type Table = IndexMap<&'static str, Rules, FixedState>;
 
 pub(super) fn rules() -> &'static Table {

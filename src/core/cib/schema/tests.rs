@@ -22,7 +22,7 @@ fn recorded_cibs_are_valid() {
 }
 
 #[test]
-fn what_pacemaker_takes_as_text_is_doubtful_and_not_wrong() {
+fn unparsable_values_that_pacemaker_accepts_only_warn() {
     let text = r#"<cib validate-with="pacemaker-4.0"><configuration><crm_config/><nodes/><resources>
         <primitive id="p" class="lsb" type="y"><operations><op id="o" name="monitor" interval="soon" timeout="bad"/></operations></primitive>
         </resources><constraints/></configuration><status/></cib>"#;
@@ -35,12 +35,12 @@ fn what_pacemaker_takes_as_text_is_doubtful_and_not_wrong() {
             .problem
             .starts_with("interval is `soon`, it must be a time span")
     );
-    // Members of the first release refuse it, so all do until they are gone.
+    // Members on the first release reject this, so all members must until those are upgraded.
     assert!(check_replicated(&cib, Measure::Lenient).is_empty());
     assert_eq!(check_replicated(&cib, Measure::Exact).len(), 2);
 }
 
-/// What is wrong with a configuration of these sections.
+/// Returns the violations of a configuration with these sections.
 fn wrong(resources: &str, constraints: &str) -> String {
     let text = format!(
         "<cib validate-with=\"pacemaker-4.0\">\n<configuration><crm_config/><nodes/>\n<resources>{resources}</resources>\n<constraints>{constraints}</constraints></configuration><status/></cib>"
@@ -54,7 +54,7 @@ fn wrong(resources: &str, constraints: &str) -> String {
 }
 
 #[test]
-fn errors_name_element_id_line_and_cure() {
+fn errors_include_element_id_line_and_remedy() {
     const P: &str = r#"<primitive id="p" class="ocf" provider="x" type="y"/>"#;
     for (resources, constraints, expected) in [
         (P, "", ""),
@@ -159,7 +159,7 @@ fn errors_name_element_id_line_and_cure() {
 }
 
 #[test]
-fn schemas_are_known_by_name() {
+fn validate_with_selects_the_schema() {
     let with = |name: &str| check(&Cib::new(Element::new("cib").with("validate-with", name)));
     assert!(
         with("pacemaker-9999.0")[0]

@@ -1,5 +1,5 @@
-//! Transient attributes of nodes: what agents and daemons remember about a node until it leaves. Fail counts are
-//! among them. // rules/cluster §15.4
+//! Transient node attributes, including fail counts. Agents and daemons set them, and they last
+//! until the node leaves. // rules/cluster §15.4
 
 use super::node_state::Place;
 use crate::{
@@ -8,7 +8,8 @@ use crate::{
     xml::{Element, id_of, xpath::literal},
 };
 
-/// The attribute in which each node says how new it is. Nothing is decided by it, except where a rule asks for it.
+/// The attribute in which a node publishes its feature set. It affects scheduling only through
+/// rules that reference it.
 pub const FEATURE_SET: &str = "#feature-set";
 
 /// Sets an attribute, or removes it if there is no value.
@@ -27,7 +28,7 @@ pub fn set(place: &Place, set_id: Option<&str>, name: &str, value: Option<&str>)
     Command::modify("status", element(place, set_id, [(name, value)])).or_create()
 }
 
-/// Removes all attributes of a node: it left.
+/// Removes all attributes of a node that has left.
 pub fn forget_all(place: &Place) -> Command {
     let xpath = place.xpath("/transient_attributes");
     Command {
@@ -70,12 +71,12 @@ fn element<'a>(
     place.element().with_child(attributes)
 }
 
-/// What a failure does to the fail count. // rules/cluster §11
+/// The effect of a failure on the fail count. // rules/cluster §11
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Increment {
-    /// One more.
+    /// Increment by one.
     One,
-    /// Never again here until somebody cleans up.
+    /// Ban the resource from the node until it is cleaned up.
     Infinity,
 }
 
@@ -89,8 +90,8 @@ pub fn last_failure_name(op: &OpKey) -> String {
     format!("last-failure-{}#{}_{}", op.rsc, op.task, op.interval_ms)
 }
 
-/// Counts a failure (if it counts) and notes when it was, in one write. Counting happens where the write is applied, so
-/// two failures never count as one.
+/// Records the failure time and, if `count` is set, updates the fail count in the same write. The
+/// increment is evaluated when the write is applied, so concurrent failures are not lost.
 pub fn failed(place: &Place, op: &OpKey, count: Option<Increment>, now_s: i64) -> Command {
     let (count_name, time_name) = (fail_count_name(op), last_failure_name(op));
     let infinity = Score::INFINITY.to_string();
@@ -114,7 +115,7 @@ pub fn failed(place: &Place, op: &OpKey, count: Option<Increment>, now_s: i64) -
     command
 }
 
-/// Resources with a fail count, or a failure that was noted, in the state of a node.
+/// Returns the resources that have a fail count or last-failure attribute in a node's state.
 pub fn counted(state: &Element) -> Vec<String> {
     let sets = state.child("transient_attributes").into_iter();
     let pairs = sets.flat_map(Element::children).flat_map(Element::children);
@@ -132,7 +133,7 @@ pub fn counted(state: &Element) -> Vec<String> {
     found
 }
 
-/// Forgets failures of a resource on a node: all of them, or those of one operation.
+/// Clears a resource's failures on a node, for all operations or for one.
 pub fn clear_failures(place: &Place, rsc: &RscId, op: Option<(&Verb, u64)>) -> Command {
     let condition = match op {
         Some((task, interval_ms)) => {
@@ -142,7 +143,7 @@ pub fn clear_failures(place: &Place, rsc: &RscId, op: Option<(&Verb, u64)>) -> C
                 .map(|name| format!("@name={}", literal(&name)))
                 .join(" or ")
         }
-        // Older ones are counted for the resource as a whole.
+        // Legacy attributes count failures per resource rather than per operation.
         None => ["fail-count", "last-failure"]
             .map(|kind| {
                 let whole = literal(&format!("{kind}-{rsc}"));
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_counted_and_forgotten() {
+    fn failures_are_counted_and_cleared() {
         let place = Place::new(1, "n1");
         let op: OpKey = "a:1_monitor_10000".parse().unwrap();
         let mut cib = Cib::empty();

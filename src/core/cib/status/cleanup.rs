@@ -1,4 +1,4 @@
-//! What a clean-up forgets on a node: one meaning for a running cluster and for a file.
+//! Selects what a cleanup clears on a node. Shared by live clusters and CIB files.
 
 use super::{attribute, history::Entry};
 use crate::{
@@ -7,8 +7,9 @@ use crate::{
     xml::Element,
 };
 
-/// Resources of which something is to be forgotten on a node: those that failed there, or with `all` whatever is known. Without
-/// `rsc` that is asked of every resource, else of this one and what is in it. // rules/cluster §18.2
+/// Returns the resources to clean up on a node: those that failed there or, with `all`, every
+/// resource with recorded state. `rsc` limits the result to that resource and its children.
+/// // rules/cluster §18.2
 pub fn to_forget(cib: &Cib, node_id: &str, rsc: Option<&str>, all: bool) -> Vec<RscId> {
     let members = rsc.map(|rsc| members(cib, rsc));
     let is_wanted = |name: &str| {
@@ -33,7 +34,7 @@ pub fn to_forget(cib: &Cib, node_id: &str, rsc: Option<&str>, all: bool) -> Vec<
         .filter(|(name, history)| all || is_counted(name) || has_failed(name, history))
         .map(|(name, _)| name.into())
         .collect();
-    // A count may be that of a clone as a whole, or be left of a history that is gone.
+    // A fail count may belong to a clone as a whole, or outlive its operation history.
     for name in &counted {
         if !found.iter().any(|known| known.as_str() == name) {
             found.push(name.as_str().into());
@@ -43,8 +44,8 @@ pub fn to_forget(cib: &Cib, node_id: &str, rsc: Option<&str>, all: bool) -> Vec<
     found
 }
 
-/// Ids of the primitives that are in a resource, and of the connections to guests that run in these; its own if it is not
-/// configured any more.
+/// Returns the ids of a resource's primitives and their guest node connections, or its own id if it
+/// is no longer configured.
 fn members(cib: &Cib, rsc: &str) -> Vec<String> {
     let configured = cib.section("resources").and_then(|all| all.find_id(rsc));
     let Some(element) = configured else {
@@ -58,7 +59,7 @@ fn members(cib: &Cib, rsc: &str) -> Vec<String> {
     inside.map(str::to_owned).collect()
 }
 
-/// Whether it is a container of this bundle, or an address or a connection that belongs to one: nobody wrote these.
+/// Whether `name` is an implicit resource of this bundle: a container, address or connection.
 fn is_replica(cib: &Cib, bundle: Option<&str>, name: &str) -> bool {
     let all = cib.section("resources");
     let configured = |id: &str| all.and_then(|all| all.find_id(id));
@@ -69,7 +70,7 @@ fn is_replica(cib: &Cib, bundle: Option<&str>, name: &str) -> bool {
     rest.is_some_and(|rest| rest.starts_with('-')) && configured(name).is_none()
 }
 
-/// The name of an instance without its number.
+/// Strips the instance number from a clone instance name.
 fn without_instance(name: &str) -> &str {
     name.split(':').next().unwrap_or(name)
 }
@@ -83,11 +84,11 @@ fn has_failed(name: &str, history: &Element) -> bool {
     })
 }
 
-/// Older histories have a failed operation without an entry of its own for the failure.
+/// Whether an entry is a failure. Older histories have no separate `last_failure` entry.
 fn is_failure(entry: &Entry) -> bool {
     let rc = OcfExit(entry.rc);
     let as_expected = match entry.key.target_rc {
-        // What a probe finds is news, whatever was expected.
+        // A state that a probe reports is not a failure, whatever was expected.
         _ if entry.op.task == Verb::Monitor && entry.op.interval_ms == 0 => {
             [OcfExit::OK, OcfExit::NOT_RUNNING, OcfExit::PROMOTED].contains(&rc.effective())
         }
@@ -110,7 +111,8 @@ fn is_failure(entry: &Entry) -> bool {
 mod tests {
     use super::*;
 
-    /// `db` failed without a count, `web` has only a count, `ok` is well, and `c` is counted as a clone.
+    /// `db` failed without a fail count, `web` has only a fail count, `ok` is healthy, and `c` has
+    /// a clone-wide fail count.
     fn cib() -> Cib {
         let op = |rsc: &str, task: &str, interval: u32, rc: u8| {
             format!(
@@ -144,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_is_forgotten_with_and_without_a_count() {
+    fn cleanup_selects_failures_with_or_without_fail_count() {
         assert_eq!(
             names(None, false),
             ["db", "c:1", "web", "c", "b-podman-0", "guest"]
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refresh_forgets_what_went_well_too() {
+    fn refresh_also_selects_healthy_resources() {
         assert_eq!(names(Some("g"), true), ["db", "ok"]);
         assert_eq!(names(Some("c"), true), ["c:1", "c"]);
     }

@@ -1,4 +1,4 @@
-//! History entries as types: which operation ended how, when, and who had asked. Also: which entries a write brought.
+//! Typed operation history entries, and extraction of the entries that a patch wrote.
 
 use crate::{
     cib::{Change, Cib, Patch},
@@ -6,28 +6,28 @@ use crate::{
     xml::Element,
 };
 
-/// One `<lrm_rsc_op>`. What cannot be read has its neutral value; nothing here is refused.
+/// One `<lrm_rsc_op>`. Parsing never fails: invalid fields get default values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its id within the resource.
+    /// The entry's id within the resource.
     pub id: String,
-    /// Resource (as the history knows it), task and interval.
+    /// Resource (by its history id), task and interval.
     pub op: OpKey,
-    /// Number of the execution on its node; -1 while pending.
+    /// The call id on the node; -1 while pending.
     pub call_id: i64,
     /// `op-status`; -1 while pending.
     pub status: i32,
     /// Exit status.
     pub rc: i32,
-    /// Who asked.
+    /// Identifies the transition action that requested the operation.
     pub key: TransitionKey,
-    /// When the result last changed, in seconds since 1970.
+    /// Time of the last result change, in Unix seconds.
     pub last_rc_change_s: Option<i64>,
-    /// Why it failed.
+    /// The reason for the failure.
     pub exit_reason: String,
     /// `op-digest`.
     pub digest: Option<String>,
-    /// The node that ran it.
+    /// The node that ran the operation.
     pub on_node: Option<String>,
 }
 
@@ -65,22 +65,22 @@ impl Entry {
         }
     }
 
-    /// Whether it is still running.
+    /// Whether the operation is still running.
     pub fn is_pending(&self) -> bool {
         self.status == -1
     }
 }
 
-/// An entry that a write brought or changed, and where.
+/// A history entry that a write created or changed, with its node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Written {
-    /// Id of the node's state.
+    /// The id of the `<node_state>`.
     pub node_id: String,
-    /// The entry as it is now.
+    /// The entry after the write.
     pub entry: Entry,
 }
 
-/// All entries that a write brought or changed, in document order.
+/// Returns the entries that a patch created or changed, in document order.
 pub fn written(patch: &Patch) -> Vec<Written> {
     let mut out = Vec::new();
     for change in &patch.changes {
@@ -126,7 +126,7 @@ fn collect(element: &Element, node_id: Option<&str>, rsc: Option<&str>, out: &mu
         .for_each(|child| collect(child, node_id, rsc, out));
 }
 
-/// The id that a path of a patch gives for an element of this name.
+/// Extracts the id of the element with this tag from a patch path.
 fn id_in(path: &str, tag: &str) -> Option<String> {
     let (_, rest) = path.split_once(&format!("/{tag}[@id='"))?;
     let ends = rest.match_indices("']").map(|(end, _)| end);

@@ -1,7 +1,8 @@
-//! The status section as types, and the writes that the loop ends with.
-//! Enters: elements of `<status>`; executions that ended, nodes that came and went, attributes set.
-//! Leaves: typed views of them; `Command`s that record what happened.
-//! May touch: nothing; pure.
+//! Typed views of the status section, and the writes that record results in it.
+//!
+//! Inputs: elements of `<status>`, completed operations, membership changes and attribute updates.
+//! Outputs: typed views, and `Command`s that record these events.
+//! Side effects: none.
 
 pub mod attribute;
 pub mod cleanup;

@@ -1,4 +1,4 @@
-//! One node as the status section has it: is it a member, is its daemon there, has it joined, what is expected of it.
+//! A node's `<node_state>`: membership, daemon status, join state and expected state.
 
 use crate::{
     cib::{Cib, Command},
@@ -6,18 +6,18 @@ use crate::{
     xml::{Element, xpath::literal},
 };
 
-/// The attribute of a remote node's state that says which connection to it counts: whoever writes for the node is refused once
-/// another one stands there, or none.
+/// Attribute of a remote node's state that identifies the current connection. Writes on behalf of
+/// the node are rejected once it changes or is removed.
 pub const CONNECTION: &str = "connection";
 
-/// The attribute of a remote node's state that says which member holds the connection to it, or held the last one.
+/// Attribute of a remote node's state that names the member hosting its current or last connection.
 pub const CONNECTION_HOST: &str = "connection_host";
 
-/// The attribute of a node's state that says that its history was dropped while something may have run there: it is probed
-/// for everything, whatever `enable-startup-probes` says.
+/// Attribute set when a node's history was dropped while resources may have been active there. The
+/// node is then probed for all resources, regardless of `enable-startup-probes`.
 pub const PROBE_ALL: &str = "probe-all";
 
-/// Which node: its id in the CIB and its name. For remote nodes both are the name.
+/// Identifies a node by CIB id and name. For remote nodes, the id is the name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     /// `id` of the node and of its state.
@@ -29,7 +29,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// A cluster node.
+    /// Creates the identifier of a cluster node.
     pub fn new(id: impl ToString, name: impl Into<NodeName>) -> Self {
         Self {
             id: id.to_string(),
@@ -38,7 +38,7 @@ impl Place {
         }
     }
 
-    /// An empty state of this node, to be merged.
+    /// Returns a minimal `<node_state>` for this node, to be merged into the CIB.
     pub fn element(&self) -> Element {
         let element = Element::new("node_state")
             .with("id", &self.id)
@@ -51,29 +51,30 @@ impl Place {
         }
     }
 
-    /// XPath to something in this node's state; to the state itself with nothing behind it.
+    /// Returns an XPath below this node's state, or to the state itself if `below` is empty.
     pub fn xpath(&self, below: &str) -> String {
         format!("/cib/status/node_state[@id={}]{below}", literal(&self.id))
     }
 }
 
-/// Who is named as the writer of a state.
+/// The value written to `crm-debug-origin`.
 pub(super) const ORIGIN: &str = "systole";
 
-/// What is known about a node's membership. Times are seconds since 1970, 0 for "not". // rules/cluster §8.3
+/// A node's membership state. Times are Unix seconds, or 0 for false. // rules/cluster §8.3
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeState {
-    /// Id of the node.
+    /// The node id.
     pub id: String,
-    /// Its name.
+    /// The node name.
     pub name: String,
-    /// Since when it is a member; 0 if it is not. The older `true` reads as 1.
+    /// When the node became a member; 0 if it is not one. The legacy value `true` is read as 1.
     pub in_ccm: Option<i64>,
-    /// Since when its daemon takes part; 0 if it does not. The older `online` reads as 1.
+    /// When the node's daemon came online; 0 if it is offline. The legacy value `online` is read
+    /// as 1.
     pub crmd: Option<i64>,
     /// `member`, `down`, `pending`, ...
     pub join: Option<String>,
-    /// What is expected: `member`, `down`, ...
+    /// The expected state: `member`, `down`, ...
     pub expected: Option<String>,
     /// Whether it is a remote or guest node.
     pub remote: bool,
@@ -116,7 +117,7 @@ impl NodeState {
             .collect()
     }
 
-    /// Whether it takes part: a member, its daemon there, joined.
+    /// Whether the node is a member, its daemon is online, and it has joined.
     pub fn is_active(&self) -> bool {
         self.in_ccm.unwrap_or(0) > 0
             && self.crmd.unwrap_or(0) > 0
@@ -124,12 +125,12 @@ impl NodeState {
     }
 }
 
-/// What is to be changed of a node's state; what is `None` stays.
+/// An update to a node's state. Fields that are `None` are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Membership {
-    /// Seconds since 1970 since when it is a member; 0 for "it is not".
+    /// When the node became a member, in Unix seconds; 0 if it is not one.
     pub in_ccm: Option<i64>,
-    /// Seconds since 1970 since when its daemon takes part; 0 for "it does not".
+    /// When the node's daemon came online, in Unix seconds; 0 if it is offline.
     pub crmd: Option<i64>,
     /// `member` or `down`.
     pub join: Option<&'static str>,
@@ -138,7 +139,7 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// A node that came and joined.
+    /// The update for a node that has joined.
     pub fn joined(now_s: i64) -> Self {
         Self {
             in_ccm: Some(now_s),
@@ -148,7 +149,7 @@ impl Membership {
         }
     }
 
-    /// A node that is not heard of any more. What was expected of it stays.
+    /// The update for a lost node. Its expected state is unchanged.
     pub fn lost() -> Self {
         Self {
             in_ccm: Some(0),
@@ -158,7 +159,7 @@ impl Membership {
         }
     }
 
-    /// A node that left on request.
+    /// The update for a node that shut down gracefully.
     pub fn left() -> Self {
         Self {
             expected: Some("down"),
@@ -166,7 +167,7 @@ impl Membership {
         }
     }
 
-    /// The write that makes it so.
+    /// Returns the command that writes this update.
     pub fn command(&self, place: &Place, now_s: i64) -> Command {
         let element = place
             .element()
@@ -178,7 +179,8 @@ impl Membership {
     }
 }
 
-/// A node was fenced: it is down and expected to be, and nothing it ran or knew is there any more. // rules/cluster §12.1
+/// Records that a node was fenced: marks it down and expected down, and deletes its history and
+/// transient attributes. // rules/cluster §12.1
 pub fn fenced(place: &Place, now_s: i64) -> Command {
     let mut element = place
         .element()
@@ -198,12 +200,12 @@ pub fn fenced(place: &Place, now_s: i64) -> Command {
     .at(now_s)
 }
 
-/// Deletes everything that is known of what ran on the node.
+/// Deletes the node's operation history.
 pub fn forget_history(place: &Place) -> Command {
     Command::delete_xpath(&place.xpath("/lrm"))
 }
 
-/// Deletes the node's state altogether: it is no node of the cluster any more.
+/// Deletes the state of a node that was removed from the cluster.
 pub fn remove(place: &Place) -> Command {
     Command::delete_xpath(&place.xpath(""))
 }
@@ -217,7 +219,7 @@ mod tests {
     };
 
     #[test]
-    fn old_and_new_spellings_are_read() {
+    fn legacy_and_current_values_are_parsed() {
         let read = |text: &str| NodeState::read(&parse(text, &Limits::CIB).unwrap());
         let old =
             read(r#"<node_state id="1" uname="a" in_ccm="true" crmd="online" join="member"/>"#);
@@ -228,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_come_and_go() {
+    fn join_fencing_and_removal_update_the_state() {
         let place = Place::new(1, "n1");
         let joined = apply(&Cib::empty(), &Membership::joined(5).command(&place, 5)).cib;
         assert!(NodeState::all(&joined)[0].is_active());

@@ -1,5 +1,5 @@
-//! The return leg of the loop: what an executor reports becomes a write to the status section. A failure's fail count
-//! travels in the same write as its history entry, so a crash in between cannot lose one of them. // rules/cluster §11, §13
+//! Turns executor results into writes to the status section. A failure's fail count and history
+//! entry are written atomically, so a crash cannot lose one of them. // rules/cluster §11, §13
 
 use super::{
     attribute::{self, Increment},
@@ -14,44 +14,44 @@ use crate::{
     xml::{Element, xpath::literal},
 };
 
-/// One execution, with all that a history entry holds.
+/// One execution of an operation, with all fields of a history entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Execution {
     /// The agent.
     pub agent: AgentName,
-    /// Resource as the history knows it, task and interval.
+    /// Resource (by its history id), task and interval.
     pub op: OpKey,
-    /// Who asked, and the expected exit status.
+    /// The requesting transition action and the expected exit status.
     pub key: TransitionKey,
-    /// Number of the execution on its node; -1 while pending.
+    /// The call id on the node; -1 while pending.
     pub call_id: i64,
-    /// How it went.
+    /// The execution status.
     pub status: ExecStatus,
     /// Exit status of the agent.
     pub rc: OcfExit,
-    /// Why it failed; only written when it did.
+    /// The reason for the failure. Written only for failures.
     pub exit_reason: String,
-    /// In seconds since 1970: when run; for recurring operations, when the result last changed.
+    /// Run time in Unix seconds; for recurring operations, the time of the last result change.
     pub last_rc_change_s: Option<i64>,
     /// How long the agent ran.
     pub exec_ms: Option<u64>,
-    /// How long it waited.
+    /// How long the operation was queued.
     pub queue_ms: Option<u64>,
     /// Digests of the parameters.
     pub digests: Digests,
-    /// Feature set of who asked.
+    /// Feature set of the requesting DC.
     pub feature_set: String,
-    /// The node that ran it.
+    /// The node that ran the operation.
     pub node: NodeName,
     /// Type and operation of a notification.
     pub notify: Option<(String, String)>,
     /// Source and target of a migration.
     pub migrate: Option<(String, String)>,
-    /// The container of what runs in one.
+    /// The container that the resource runs in, if any.
     pub container: Option<String>,
-    /// `shutdown-lock` of the resource: seconds since 1970, or 0 to clear it.
+    /// The resource's `shutdown-lock` in Unix seconds, or 0 to clear it.
     pub shutdown_lock: Option<i64>,
-    /// `on-fail=ignore`: a failure is noted, not counted.
+    /// `on-fail=ignore`: a failure is recorded but does not increase the fail count.
     pub ignore_failure: bool,
 }
 
@@ -67,7 +67,8 @@ pub struct Digests {
 }
 
 impl Execution {
-    /// How it is recorded: an error that is only an unexpected state was an execution that worked.
+    /// Returns the status to record. An error that only reports an unexpected resource state is
+    /// recorded as done.
     fn recorded_status(&self) -> ExecStatus {
         let states = [
             OcfExit::NOT_RUNNING,
@@ -81,7 +82,7 @@ impl Execution {
         }
     }
 
-    /// Whether its entry is that of a failure. // rules/cluster §13.1
+    /// Whether the execution is recorded as a failure. // rules/cluster §13.1
     pub fn is_failed(&self) -> bool {
         match self.recorded_status() {
             ExecStatus::Pending | ExecStatus::Cancelled => false,
@@ -99,7 +100,7 @@ impl Execution {
         }
     }
 
-    /// The operation under whose key it is recorded.
+    /// Returns the operation key under which the execution is recorded.
     fn recorded_op(&self) -> OpKey {
         let task = match &self.op.task {
             Verb::Reload | Verb::ReloadAgent if self.recorded_status() == ExecStatus::Done => {
@@ -114,7 +115,8 @@ impl Execution {
         }
     }
 
-    /// What it does to the fail count, nothing if it was expected or does not count. // rules/cluster §11
+    /// Returns the effect on the fail count: `None` if no failure is recorded, `Some(None)` if only
+    /// its time is. // rules/cluster §11
     fn counts(&self, rules: Counting) -> Option<Option<Increment>> {
         let unsettled = [ExecStatus::Pending, ExecStatus::Cancelled].contains(&self.status);
         if unsettled || self.rc.effective().0 == self.key.target_rc {
@@ -150,12 +152,12 @@ impl Execution {
     }
 }
 
-/// How failures count: `failed-start-offset` and `failed-stop-offset` of a graph.
+/// How failures affect the fail count: a graph's `failed-start-offset` and `failed-stop-offset`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Counting {
-    /// A failed start counts as infinity.
+    /// Whether a failed start sets the fail count to INFINITY.
     pub start_is_fatal: bool,
-    /// A failed stop counts as infinity.
+    /// Whether a failed stop sets the fail count to INFINITY.
     pub stop_is_fatal: bool,
 }
 
@@ -169,7 +171,7 @@ impl Default for Counting {
 }
 
 impl Counting {
-    /// As the options of this CIB say.
+    /// Reads the settings from the cluster options.
     pub fn of(cib: &Cib) -> Self {
         use crate::cib::config::options;
         let start_is_fatal = options::boolean(cib, "start-failure-is-fatal");
@@ -180,12 +182,12 @@ impl Counting {
     }
 }
 
-/// The write for an execution that ended.
+/// Returns the write that records a completed execution.
 pub fn result(place: &Place, execution: &Execution, rules: Counting) -> Command {
     results(place, std::slice::from_ref(execution), rules)
 }
 
-/// The one write for several executions that ended.
+/// Returns a single write that records several completed executions.
 pub fn results(place: &Place, executions: &[Execution], rules: Counting) -> Command {
     let now_s = executions
         .iter()
@@ -204,7 +206,7 @@ pub fn results(place: &Place, executions: &[Execution], rules: Counting) -> Comm
     one(commands).at(now_s)
 }
 
-/// The write for an execution that is about to begin.
+/// Returns the write that records an execution as pending.
 pub fn pending(place: &Place, execution: &Execution) -> Command {
     let pending = Execution {
         call_id: -1,
@@ -215,14 +217,14 @@ pub fn pending(place: &Place, execution: &Execution) -> Command {
     entry_command(place, &pending).at(execution.last_rc_change_s.unwrap_or(0))
 }
 
-/// The write for what a node knows itself of its resources, over what the document says. Failures in it were counted
-/// when they happened.
+/// Returns the write that merges a node's local history into the CIB. Fail counts are unchanged,
+/// because failures were counted when they occurred.
 pub fn known(place: &Place, executions: &[Execution]) -> Command {
     let entries = executions.iter();
     Command::transaction(entries.map(|e| entry_command(place, e)).collect())
 }
 
-/// The write for a recurring operation that ended for good.
+/// Returns the write that removes the entry of a cancelled recurring operation.
 pub fn cancelled(
     place: &Place,
     op: &OpKey,
@@ -240,7 +242,8 @@ pub fn cancelled(
     Command::delete_xpath(&place.xpath(&below))
 }
 
-/// A part of a write that makes it fail unless the node's entry is of this incarnation, and that was not fenced.
+/// Returns a transaction precondition that fails unless the node's state has this incarnation and
+/// the incarnation was not fenced.
 pub fn in_life(place: &Place, incarnation: u64) -> Command {
     let life = literal(&incarnation.to_string());
     let entry = Target::XPath(place.xpath(&format!(
@@ -249,9 +252,10 @@ pub fn in_life(place: &Place, incarnation: u64) -> Command {
     Command::new(Op::Modify, entry, Some(place.element()))
 }
 
-/// The write for an operation that will not run: nothing is changed unless an entry still says that it is about to. Then what
-/// is known of the resource there is forgotten, so that it is probed: the entry has replaced the one of the last operation,
-/// and what is left (a monitor from before the last stop, say) tells another story.
+/// Returns the write for an operation that will not run. It has no effect unless the operation's
+/// entry is still pending. In that case it deletes the resource's history on the node to force a
+/// probe: the pending entry replaced that of the last operation, so the remaining entries (such as
+/// a monitor from before the last stop) would be misleading.
 pub fn withdrawn(place: &Place, op: &OpKey, key: &TransitionKey) -> Command {
     let below = format!(
         "{}[lrm_rsc_op[@transition-key={} and @op-status='{}']]",
@@ -262,7 +266,7 @@ pub fn withdrawn(place: &Place, op: &OpKey, key: &TransitionKey) -> Command {
     Command::delete_xpath(&place.xpath(&below))
 }
 
-/// The write that forgets a resource on a node: its history, and its failures with it.
+/// Returns the write that deletes a resource's history and failures on a node.
 pub fn cleaned(place: &Place, rsc: &RscId) -> Command {
     Command::transaction(vec![
         forgotten(place, rsc),
@@ -270,12 +274,13 @@ pub fn cleaned(place: &Place, rsc: &RscId) -> Command {
     ])
 }
 
-/// The write that deletes the history of a resource on a node.
+/// Returns the write that deletes a resource's history on a node.
 pub fn forgotten(place: &Place, rsc: &RscId) -> Command {
     Command::delete_xpath(&place.xpath(&resource_path(rsc)))
 }
 
-/// The write that forgets failures: their counts and the entry that shows the last one; of one operation or of all.
+/// Returns the write that clears fail counts and the last-failure entry, for one operation or for
+/// all.
 pub fn failures_cleared(place: &Place, rsc: &RscId, op: Option<(&Verb, u64)>) -> Command {
     let id = literal(&format!("{rsc}_last_failure_0"));
     let mut condition = format!("@id={id}");
@@ -335,7 +340,7 @@ fn lrm(place: &Place, resources: Vec<Element>) -> Element {
         .with_child(resources)
 }
 
-/// Under which ids an execution is written. // rules/cluster §13.1
+/// Returns the ids of the history entries that an execution is written to. // rules/cluster §13.1
 fn entry_ids(execution: &Execution) -> Vec<String> {
     let op = execution.recorded_op();
     let rsc = &op.rsc;

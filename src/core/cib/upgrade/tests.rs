@@ -4,7 +4,7 @@ use crate::{
     xml::{Limits, parse},
 };
 
-/// The configuration after the upgrade of one with this content. It must be valid.
+/// Upgrades a configuration with these sections and asserts that the result is valid.
 fn upgrade(schema: &str, sections: &[(&str, &str)]) -> Element {
     let mut text = format!(r#"<cib validate-with="{schema}"><configuration>"#);
     for name in [
@@ -56,7 +56,7 @@ fn recorded_cibs_upgrade_and_stay_valid() {
 }
 
 #[test]
-fn a_configuration_from_before_an_upgrade_is_recognized() {
+fn configuration_older_than_its_declared_schema_is_upgraded() {
     let whole = |resources: &str| {
         let text = format!(
             r#"<cib validate-with="pacemaker-4.0"><configuration><crm_config/><nodes/><resources>{resources}</resources><constraints/>
@@ -68,14 +68,14 @@ fn a_configuration_from_before_an_upgrade_is_recognized() {
     let old = recalled(&whole(&format!(r#"<master id="m">{db}</master>"#)));
     assert!(old.to_string().contains(r#"<clone id="m">"#), "{old}");
     assert_eq!(old.get("validate-with"), Some(crate::cib::SCHEMA));
-    // What is new stays, and so does what no schema allows.
+    // Current documents, and those invalid under every schema, are unchanged.
     for same in [whole(db), whole("<nonsense/>")] {
         assert_eq!(recalled(&same), same);
     }
 }
 
 #[test]
-fn what_is_not_old_is_not_touched() {
+fn current_syntax_is_left_unchanged() {
     let old = parse(
         r#"<cib validate-with="pacemaker-3.10"><configuration><crm_config/><nodes/><resources>
         <clone id="c"><primitive id="p" class="ocf" provider="x" type="y"/></clone></resources>
@@ -96,7 +96,7 @@ fn what_is_not_old_is_not_touched() {
 }
 
 #[test]
-fn a_master_is_a_promotable_clone() {
+fn master_becomes_promotable_clone() {
     let new = one(
         "pacemaker-2.0",
         "resources",
@@ -106,7 +106,7 @@ fn a_master_is_a_promotable_clone() {
 }
 
 #[test]
-fn a_master_in_a_document_of_today_is_put_right() {
+fn master_under_latest_schema_is_converted() {
     let document = |clone: &str| {
         let text = format!(
             "<cib validate-with=\"{SCHEMA}\"><configuration><resources>{clone}</resources></configuration></cib>"
@@ -168,7 +168,7 @@ fn requires_moves_to_the_resource() {
 }
 
 #[test]
-fn several_rules_are_several_constraints_and_lifetimes_are_rules() {
+fn multiple_rules_split_and_lifetimes_become_rules() {
     let p = r#"<primitive id="p" class="ocf" provider="x" type="y"/>"#;
     let rule = |id: &str| {
         format!(
@@ -210,7 +210,7 @@ fn several_rules_are_several_constraints_and_lifetimes_are_rules() {
 }
 
 #[test]
-fn obsolete_classes_vanish_with_what_names_them() {
+fn obsolete_classes_are_removed_with_their_references() {
     let resources = r#"<group id="g"><primitive id="p" class="upstart" type="y"/></group><primitive id="q" class="systemd" type="z"/>"#;
     let constraints = r#"<rsc_order id="o" first="g" then="q"/><rsc_order id="o2"><resource_set id="s"><resource_ref id="p"/></resource_set><resource_set id="s2"><resource_ref id="q"/></resource_set></rsc_order>"#;
     let new = upgrade(
@@ -228,7 +228,7 @@ fn obsolete_classes_vanish_with_what_names_them() {
 }
 
 #[test]
-fn old_access_lists_are_rewritten() {
+fn legacy_acls_are_converted() {
     let new = one(
         "pacemaker-1.2",
         "acls",
@@ -240,9 +240,9 @@ fn old_access_lists_are_rewritten() {
     );
 }
 
-/// Of a name that is there twice the first value stays, and the other names are left alone.
+/// For a duplicate name the first value is kept. Other names are unchanged.
 #[test]
-fn repeated_names_leave_one() {
+fn duplicate_names_keep_the_first_value() {
     let set = r#"<clone id="c"><meta_attributes id="m"><nvpair id="a" name="promotable" value="true"/><nvpair id="b" name="target-role" value="Started"/><nvpair id="d" name="target-role" value="Stopped"/></meta_attributes><primitive id="p" class="ocf" provider="x" type="y"/></clone>"#;
     let new = one("pacemaker-3.7", "resources", set);
     assert!(

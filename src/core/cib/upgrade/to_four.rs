@@ -1,4 +1,4 @@
-//! 3.x to 4.0: what was deprecated for years is gone. // rules/input §3.4
+//! Upgrade from 3.x to 4.0: removes long-deprecated syntax. // rules/input §3.4
 
 use std::collections::BTreeSet;
 
@@ -27,7 +27,7 @@ pub(super) fn transform(root: &mut Element) {
     }
 }
 
-/// A reference to a pair under another name becomes a pair of its own.
+/// Replaces an `id-ref` that renames a pair with a standalone pair.
 fn named_references(root: &mut Element) {
     let is_one = |e: &Element| e.is("nvpair") && e.has("id-ref") && e.has("name");
     if !root.descendants().any(is_one) {
@@ -174,7 +174,7 @@ fn resources(root: &mut Element) {
     drop_resources(root);
 }
 
-/// Classes that no executor knows any more, and rkt containers.
+/// Removes resources of unsupported classes, and rkt bundles.
 fn drop_resources(root: &mut Element) {
     let Some(resources) = section(root, "resources") else {
         return;
@@ -236,7 +236,7 @@ fn drop_resources(root: &mut Element) {
     );
 }
 
-/// The time for which a constraint holds becomes part of its rule.
+/// Merges a constraint's lifetime into its rule.
 fn lifetimes(constraints: &mut Element) {
     each(
         constraints,
@@ -298,7 +298,7 @@ fn lifetimes(constraints: &mut Element) {
     );
 }
 
-/// A location constraint with several rules becomes one constraint for each.
+/// Splits a location constraint with several rules into one constraint per rule.
 fn one_rule_each(constraints: &mut Element) {
     let several = |e: &Element| e.is("rsc_location") && e.children_named("rule").count() > 1;
     if !constraints.children().any(several) {

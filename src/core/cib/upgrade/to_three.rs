@@ -1,5 +1,5 @@
-//! 2.x to 3.0: options with underscores, defaults that were cluster options, parameters that were no parameters.
-//! // rules/input §3.3
+//! Upgrade from 2.x to 3.0: renames options with underscores, moves defaults out of the cluster
+//! options, and moves meta-attributes out of the parameters. // rules/input §3.3
 
 use super::{add_pair, drop_empty_sets, each, is_named, pair, remove, section};
 use crate::xml::{Element, Node};
@@ -34,8 +34,8 @@ pub(super) fn transform(root: &mut Element) {
     }
 }
 
-/// Sets of operations that are shared by reference are written out where they are used, since what is moved out of the
-/// operation would be missing there.
+/// Inlines references to operations' attribute sets. Pairs moved out of an operation would
+/// otherwise be missing where the set is referenced.
 fn expand_references(root: &mut Element) {
     let shared: Vec<Element> = root
         .descendants()
@@ -98,7 +98,7 @@ const DROPPED: [&str; 4] = [
     "notification-recipient",
 ];
 
-/// Where a cluster option of old has gone: section, name, value.
+/// Returns the section, name and value that replace an obsolete cluster option.
 fn moved_default(name: &str, value: &str) -> Option<Option<(&'static str, &'static str, String)>> {
     let threshold = || ("rsc_defaults", "migration-threshold", "1".to_string());
     Some(match name {
@@ -112,7 +112,7 @@ fn moved_default(name: &str, value: &str) -> Option<Option<(&'static str, &'stat
     })
 }
 
-/// What does today what this cluster option of old did, in the words of the crm shell.
+/// Returns the replacement for an obsolete cluster option, in crm shell syntax.
 pub fn option_today(name: &str, value: &str) -> Option<String> {
     let (section, name, value) = moved_default(&name.replace('_', "-"), value)??;
     Some(format!("{section} {name}={value}"))
@@ -171,7 +171,8 @@ fn cluster_options(root: &mut Element) {
     else {
         return;
     };
-    // At the front: of equal sets the last one wins, and what was set as a default itself is to win.
+    // Insert at the front: among equal sets the last one wins, and explicit defaults must take
+    // precedence.
     for (section, set) in moved.into_iter().rev() {
         configuration
             .child_or_new(section)
@@ -192,7 +193,7 @@ fn moved_set(set_id: &str, section: &str, rule: Option<&Element>, pair: Element)
     set.with_child(pair)
 }
 
-/// Ids of a copy must not be those of the original.
+/// Prefixes the ids in a copy to keep them unique.
 fn rename_ids(element: &mut Element, prefix: &str) {
     if let Some(id) = element.id().map(|id| format!("{prefix}-{id}")) {
         element.set("id", &id);
@@ -266,7 +267,7 @@ fn meta(rsc: &mut Element) {
     }
 }
 
-/// Names that are no parameters of an agent, though they were written among them.
+/// Operation meta-attributes that old configurations list among the agent parameters.
 const MOVED: [&str; 8] = [
     "requires",
     "interval-origin",

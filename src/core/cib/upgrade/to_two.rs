@@ -1,4 +1,4 @@
-//! 1.x to 2.0: access control lists were written otherwise. // rules/input §3.2
+//! Upgrade from 1.x to 2.0: converts the ACL syntax. // rules/input §3.2
 
 use super::{comments_of, section};
 use crate::xml::{Element, Node};
@@ -19,7 +19,7 @@ pub(super) fn transform(root: &mut Element) {
     }
 }
 
-/// What was granted to a user directly becomes a role of its own.
+/// Converts an `<acl_user>`. Permissions granted directly to the user become a separate role.
 fn user(acls: &mut Element, old: &Element) {
     let id = old.id().unwrap_or_default();
     let mut target = Element::new("acl_target").with("id", id);

@@ -1,4 +1,4 @@
-//! What goes with an object that is removed: what refers to it, and what would be empty without it.
+//! Deletes objects, along with references to them and parents that become empty.
 
 use super::{Document, ids, is_resource, name, places::Places, tree::path_to};
 use crate::cib::config::constraint::ENDS;
@@ -6,7 +6,8 @@ use crate::language::parse::Place;
 use crate::xml::Element;
 
 impl Document {
-    /// Remove an object. Constraints about a resource go with it, its members stay. What went beside it is returned.
+    /// Deletes an object. A resource's constraints are deleted too, and its members are kept.
+    /// Returns the ids of the other deleted objects.
     pub fn delete(&mut self, id: &str) -> Result<Vec<String>, String> {
         let Some((place, element)) = self.find(id) else {
             return Err(format!(
@@ -43,7 +44,7 @@ impl Document {
             section
                 .retain_children(|child| child.tag() != element.tag() || name(place, child) != id);
         }
-        // Also of what went beside it: the same names may be given again.
+        // Rebuild from scratch, so that the ids of all deleted objects can be reused.
         self.used = ids::used(&self.configuration);
         self.places = Places::of(&self.configuration);
         Ok(gone)
@@ -118,7 +119,7 @@ impl Document {
     }
 }
 
-/// A constraint without what it says about a resource, or nothing if that was all.
+/// Removes a resource from a constraint. Returns `None` if too few resources remain.
 fn without_reference(constraint: &Element, id: &str) -> Option<Element> {
     if ENDS.iter().any(|name| constraint.get(name) == Some(id)) {
         return None;

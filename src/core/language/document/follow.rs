@@ -1,5 +1,6 @@
-//! Constraints go with a resource into a new group or clone. One that still named the member would hold inside of it only, and the
-//! collective as a whole would run where nobody wanted it.
+//! Redirects a resource's constraints to the new group or clone that contains it. A constraint on
+//! the member would apply only inside the collective, which could then be placed against the
+//! operator's intent.
 
 use std::collections::BTreeSet;
 
@@ -8,18 +9,19 @@ use crate::{
     xml::Element,
 };
 
-/// A constraint that names a collective now in place of its new member.
+/// A constraint that was redirected from a member to its new collective.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Followed {
-    /// Its id.
+    /// The constraint id.
     pub constraint: String,
-    /// Whom it named.
+    /// The member that it referenced.
     pub from: String,
-    /// Whom it names; nobody if it was about two members only, and is gone.
+    /// The collective that it references now; `None` if it only related two members and was
+    /// deleted.
     pub to: Option<String>,
 }
 
-/// The resources that all constraints but those of these ids name.
+/// Returns the resources referenced by all constraints not listed in `except`.
 pub(super) fn named(constraints: &Element, except: &BTreeSet<String>) -> BTreeSet<String> {
     let others = constraints
         .children()
@@ -30,7 +32,7 @@ pub(super) fn named(constraints: &Element, except: &BTreeSet<String>) -> BTreeSe
         .collect()
 }
 
-/// Lets all constraints but those of these ids name another resource.
+/// Replaces references to `from` with `to` in all constraints not listed in `except`.
 pub(super) fn follow(
     constraints: &mut Element,
     from: &str,
@@ -63,7 +65,8 @@ pub(super) fn follow(
     followed
 }
 
-/// The constraint with the other name; nothing if it would relate a resource to itself.
+/// Returns the constraint with the reference replaced, or `None` if it would relate a resource to
+/// itself.
 fn renamed(constraint: &Element, from: &str, to: &str) -> Option<Element> {
     let mut new = constraint.clone();
     for end in ENDS {
@@ -93,7 +96,7 @@ fn renamed(constraint: &Element, from: &str, to: &str) -> Option<Element> {
     Some(as_pair(&new).unwrap_or(new))
 }
 
-/// An order of a single set of two is one between two resources.
+/// Converts an ordering with a single two-member set to a simple ordering.
 fn as_pair(order: &Element) -> Option<Element> {
     let mut sets = order.children_named("resource_set");
     let (set, None) = (sets.next()?, sets.next()) else {

@@ -1,5 +1,6 @@
-//! What a text leaves as it is stays as it was written: its words, the order of its parts, its place. So a configuration that is shown
-//! and given back unchanged changes nothing, whoever wrote it first and in which order.
+//! Preserves the original XML of objects that an edit does not change: spelling, order of children
+//! and position. Showing a configuration and loading it back is therefore a no-op, however it was
+//! first written.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,8 @@ use crate::xml::{Element, Node};
 use super::is_resource;
 use crate::language::same;
 
-/// In `new`, what means the same as in `old` becomes what it was; whether anything did. Ids that somebody wrote are meant.
+/// Restores the elements of `new` that are semantically equal to those in `old`. Returns whether
+/// any were restored. Explicitly written ids are significant.
 pub(super) fn keep(new: &mut Element, old: &Element, written: &BTreeSet<String>) -> bool {
     if new == old {
         return false;
@@ -65,7 +67,7 @@ fn keep_children(parent: &mut Element, old: &Element, named: &BTreeSet<String>) 
     any
 }
 
-/// The former element with the members that it has now: they are objects of their own.
+/// Returns the old element with its current members, which are separate objects.
 fn with_members(former: &Element, now: &Element) -> Element {
     let mut members = now.children().filter(|child| is_resource(child.tag()));
     let mut kept = former.clone();
@@ -77,8 +79,8 @@ fn with_members(former: &Element, now: &Element) -> Element {
     kept
 }
 
-/// Objects that were there keep their order, which decides where nothing else does; new ones follow. Comments between them stay, and
-/// so do lists of options that are empty: no text can speak of them.
+/// Restores the order of existing objects, which breaks scheduling ties, and appends new ones.
+/// Keeps comments between objects and empty option sets, which the language cannot express.
 pub(super) fn keep_order(new: &mut Element, old: &Element) {
     for section in new.children_mut() {
         let former = old.children().find(|former| former.is(section.tag()));
@@ -119,7 +121,7 @@ fn is_empty_list(element: &Element) -> bool {
     matches!(element.tag(), "cluster_property_set" | "meta_attributes") && !element.has_children()
 }
 
-/// By what an object is known again.
+/// Returns the key that matches an object across versions.
 fn identity(element: &Element) -> (&str, &str) {
     let name = match element.tag() {
         "node" => element.get("uname"),

@@ -1,24 +1,25 @@
-//! Where named objects stand. Who looks for each of 20,000 objects from the beginning of the document takes minutes.
+//! Index of object positions by name. A linear search for each of 20,000 objects takes minutes.
 
 use std::collections::BTreeMap;
 
 use super::{is_resource, tree::path_to};
 use crate::xml::{Element, Node};
 
-/// Sections that may hold thousands.
+/// Sections that may hold thousands of objects.
 const LARGE: [&str; 5] = ["resources", "constraints", "tags", "acls", "alerts"];
 
-/// For each name in these sections, the place of the element that has it, or holds what has it.
+/// Maps each name in these sections to the position of the top-level element that has or contains
+/// it.
 ///
-/// A place is counted as if nothing had been taken out since all was looked through: so those behind it need no new number.
+/// Positions ignore removals since the index was built, so later elements need no renumbering.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Places {
     known: BTreeMap<(&'static str, String), usize>,
-    /// Places in the resources that are gone, in order.
+    /// Sorted positions of the elements removed from the resources section.
     gone: Vec<usize>,
 }
 
-/// The section that loses elements while others are added: members move into their groups.
+/// The only section that loses elements while others are added, as members move into their groups.
 const RESOURCES: &str = "resources";
 
 fn large(tag: &str) -> Option<&'static str> {
@@ -41,7 +42,7 @@ impl Places {
         places
     }
 
-    /// An element stands there now, with all resources in it.
+    /// Records the position of an element and of all resources in it.
     pub(super) fn stands(&mut self, section: &str, element: &Element, at: usize) {
         let Some(section) = large(section) else {
             return;
@@ -59,7 +60,7 @@ impl Places {
         }
     }
 
-    /// The place of what stands there today.
+    /// Converts a current position to an index position, which ignores removals.
     fn counted(&self, section: &str, at: usize) -> usize {
         if section != RESOURCES {
             return at;
@@ -75,7 +76,7 @@ impl Places {
         at + low
     }
 
-    /// The place in its section of the element that is the wanted one.
+    /// Returns the position in the section of the element that `is` accepts.
     pub(super) fn find(
         &self,
         section: &Element,
@@ -92,13 +93,13 @@ impl Places {
             RESOURCES => place - self.gone.partition_point(|gone| *gone < place),
             _ => place,
         };
-        // Two of different kinds may have one name.
+        // Objects of different kinds may share a name.
         Some(at)
             .filter(fits)
             .or_else(|| (0..nodes.len()).find(fits))
     }
 
-    /// The steps to the resource of this id, itself or in a collective.
+    /// Returns the path to a resource, whether top-level or inside a collective.
     pub(super) fn path_to(&self, resources: &Element, id: &str) -> Option<Vec<usize>> {
         let inside = |element: &Element| {
             let is_one = is_resource(element.tag()) || element.is("template");
@@ -113,7 +114,7 @@ impl Places {
         Some([vec![at], rest].concat())
     }
 
-    /// The resource that stood there was taken out.
+    /// Records the removal of the resource at this position.
     pub(super) fn took_out(&mut self, at: usize) {
         let place = self.counted(RESOURCES, at);
         let before = self.gone.partition_point(|gone| *gone < place);
@@ -128,9 +129,9 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// However many were taken out, added and replaced before, each is found where it stands.
+        /// The index stays correct after any sequence of removals, additions and replacements.
         #[test]
-        fn each_is_found_where_it_stands(steps in prop::collection::vec((0..3u8, any::<prop::sample::Index>()), 0..60)) {
+        fn index_tracks_positions_across_edits(steps in prop::collection::vec((0..3u8, any::<prop::sample::Index>()), 0..60)) {
             let named = |at: usize| Element::new("primitive").with("id", format!("r{at}"));
             let resources = Element::new(RESOURCES).with_children((0..8).map(named));
             let mut configuration = Element::new("configuration").with_child(resources);
@@ -152,7 +153,8 @@ mod tests {
                 let resources = configuration.child_or_new(RESOURCES);
                 for (at, element) in resources.children().enumerate() {
                     let id = element.id().unwrap_or_default();
-                    // Only what is looked at first counts: the long way round would find it, too.
+                    // Require a hit on the first probe, because the linear fallback would hide a
+                    // wrong index.
                     let looked_at = std::cell::Cell::new(0);
                     let found = places.find(resources, id, |one| {
                         looked_at.set(looked_at.get() + 1);

@@ -1,4 +1,4 @@
-//! An object gets another id, and whatever referred to it refers to the new one.
+//! Renames an object and updates all references to it.
 
 use super::Document;
 use crate::{cib::config::constraint::ENDS, xml::Element};
@@ -7,7 +7,7 @@ use crate::{cib::config::constraint::ENDS, xml::Element};
 const REFERENCES: [&str; 3] = ["id", "template", "reference"];
 
 impl Document {
-    /// The same configuration, with this object under another id.
+    /// Returns a copy of the configuration with the object renamed.
     pub fn rename(&self, old: &str, new: &str) -> Self {
         let mut configuration = self.configuration().clone();
         rename(&mut configuration, old, new);

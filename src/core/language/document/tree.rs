@@ -1,10 +1,10 @@
-//! Steps in the tree of a configuration: where a resource is, and one element put in the place of another.
+//! Helpers for locating and replacing elements in the configuration tree.
 
 use super::is_resource;
 use crate::language::parse::Place;
 use crate::xml::Element;
 
-/// Every resource and template below, collectives and their members alike.
+/// Collects all resources and templates below `parent`, including members of collectives.
 pub(super) fn resources<'a>(parent: &'a Element, found: &mut Vec<(Place, &'a Element)>) {
     for child in parent
         .children()
@@ -15,7 +15,7 @@ pub(super) fn resources<'a>(parent: &'a Element, found: &mut Vec<(Place, &'a Ele
     }
 }
 
-/// The steps to the resource of this id.
+/// Returns the path to the resource with this id.
 pub(super) fn path_to(parent: &Element, id: &str) -> Option<Vec<usize>> {
     for (at, child) in parent.nodes().iter().enumerate() {
         let Some(child) = child
@@ -34,7 +34,7 @@ pub(super) fn path_to(parent: &Element, id: &str) -> Option<Vec<usize>> {
     None
 }
 
-/// Drop the resources of these ids wherever they are, except in the object `keep`.
+/// Removes the resources with these ids everywhere except in the object `keep`.
 pub(super) fn remove_resources(parent: &mut Element, ids: &[String], keep: &str) {
     parent.retain_children(|child| {
         !is_resource(child.tag()) || !ids.iter().any(|id| child.id() == Some(id))
@@ -56,7 +56,7 @@ pub(super) fn remove_resources(parent: &mut Element, ids: &[String], keep: &str)
     }
 }
 
-/// Put an element in the place of the one with the same `key`, or at the end.
+/// Replaces the element with the same `key` attribute, or appends the element.
 pub(super) fn store(section: &mut Element, element: Element, key: &str) {
     let at = section.nodes().iter().position(|node| {
         node.as_element()
@@ -68,7 +68,8 @@ pub(super) fn store(section: &mut Element, element: Element, key: &str) {
     }
 }
 
-/// Former attribute sets with new values; attributes and sets that are not mentioned stay.
+/// Merges new values into existing attribute sets. Attributes and sets that are not mentioned are
+/// kept.
 pub(super) fn merged(former: &Element, new: &Element) -> Element {
     let mut out = former.clone();
     for (name, value) in new.attrs().filter(|(name, _)| *name != "id") {

@@ -1,4 +1,4 @@
-//! Locations, colocations, orders and tickets, with their resource sets.
+//! Parses location, colocation, order and ticket constraints and their resource sets.
 
 use crate::{
     language::{error::SyntaxError, lex::Word},
@@ -214,7 +214,7 @@ fn set_some(element: &mut Element, name: &str, value: Option<&str>) {
     }
 }
 
-/// A score, also by the names that crmsh once gave to 0 and infinity.
+/// Parses a score, including crmsh's legacy keywords for 0 and INFINITY.
 fn keyword_score(word: &Word) -> Option<String> {
     match word.text.to_ascii_lowercase().as_str() {
         "mandatory:" => Some("INFINITY".to_owned()),
@@ -223,17 +223,17 @@ fn keyword_score(word: &Word) -> Option<String> {
     }
 }
 
-/// Resource sets while they are read. Resources with the same role (or action) follow each other in one set; `( )` is a
-/// set without order among its members, `[ ]` one of which any single member is enough.
+/// Parser state for resource sets. Consecutive resources with the same role or action form one set.
+/// `( )` is an unordered set, and `[ ]` a set of which any one member suffices.
 struct Sets {
     /// `role` or `action`: what follows the colon of a resource.
     suffix: &'static str,
     found: Vec<Element>,
-    /// Everything named, in order.
+    /// All referenced resources, in order.
     resources: Vec<(String, Option<String>)>,
-    /// Said to be a set, by brackets or attributes.
+    /// Whether brackets or set attributes were used.
     explicit: bool,
-    /// The next plain resource begins a new set.
+    /// Whether the next resource starts a new set.
     fresh: bool,
 }
 
@@ -248,7 +248,7 @@ impl Sets {
         }
     }
 
-    /// Read up to something that is neither a resource nor belongs to a set.
+    /// Parses up to the first word that is neither a resource nor set syntax.
     fn read(
         mut self,
         cursor: &mut Cursor<'_>,
@@ -442,7 +442,7 @@ impl Sets {
     }
 }
 
-/// A word with brackets that touch it taken off: `(a` is `(` and `a`.
+/// Splits adjacent brackets off a word: `(a` becomes `(` and `a`.
 fn pieces(word: &Word) -> Vec<Word> {
     if word.quoted {
         return vec![word.clone()];

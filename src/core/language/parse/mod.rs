@@ -1,7 +1,9 @@
-//! Statements into objects. Generated ids are left out here; `ids` fills them in when the rest of the CIB is known.
-//! Enters: statements of `lex`.
-//! Leaves: `Object`: one element of the configuration, with members of collectives as references.
-//! May touch: nothing; pure.
+//! Parses statements into objects. Generated ids are added later by `ids`, once the rest of the CIB
+//! is known.
+//!
+//! Inputs: statements from `lex`.
+//! Outputs: `Object`: one configuration element, with members of collectives as references.
+//! Side effects: none.
 
 mod constraint;
 mod other;
@@ -23,15 +25,16 @@ use super::{
     lex::{Statement, Word, statements},
 };
 
-/// The tag that stands for a member of a group, clone or bundle which is an object of its own.
+/// Tag of a placeholder that references a member of a group, clone or bundle. The member is a
+/// separate object.
 pub(crate) const MEMBER: &str = "crmsh-ref";
 
-/// Where in the configuration an object lives.
+/// The part of the configuration that an object belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Place {
     /// A node.
     Node,
-    /// A resource, also a template.
+    /// A resource or template.
     Resource,
     /// A tag.
     Tag,
@@ -45,14 +48,14 @@ pub enum Place {
     RscDefaults,
     /// A set of operation defaults.
     OpDefaults,
-    /// A role, a target or a group of access rights.
+    /// An ACL role, target or group.
     Acl,
     /// An alert.
     Alert,
 }
 
 impl Place {
-    /// Its section below `configuration`.
+    /// Returns the tag of its section under `configuration`.
     pub fn section(self) -> &'static str {
         match self {
             Place::Node => "nodes",
@@ -68,7 +71,7 @@ impl Place {
         }
     }
 
-    /// Where an element with this tag lives.
+    /// Returns where elements with this tag belong.
     pub fn of_tag(tag: &str) -> Option<Place> {
         Some(match tag {
             "node" => Place::Node,
@@ -98,23 +101,23 @@ pub const SECTIONS: &[&str] = &[
     "alerts",
 ];
 
-/// One object of the configuration as a statement describes it.
+/// A configuration object as described by a statement.
 #[derive(Clone, Debug)]
 pub struct Object {
-    /// Where it lives.
+    /// The part of the configuration that it belongs to.
     pub place: Place,
-    /// Its element, without generated ids; members are `member` elements.
+    /// The element, without generated ids. Members are `MEMBER` placeholders.
     pub element: Element,
-    /// Where the statement is.
+    /// Source span of the statement.
     pub span: Range<usize>,
-    /// Where its name is, for errors about the object as a whole.
+    /// Source span of the name, for errors about the object as a whole.
     pub name_span: Range<usize>,
-    /// Words that name other objects, and where they are.
+    /// Names of referenced objects, with their source spans.
     pub references: Vec<(String, Range<usize>)>,
 }
 
 impl Object {
-    /// An element that was read as XML.
+    /// Wraps an element that was read as XML.
     pub fn of(place: Place, element: Element) -> Self {
         Object {
             place,
@@ -125,7 +128,7 @@ impl Object {
         }
     }
 
-    /// Its id; a node's name.
+    /// Returns the id, or the name for a node.
     pub fn id(&self) -> &str {
         match self.place {
             Place::Node => self.element.get("uname").unwrap_or_default(),
@@ -135,7 +138,7 @@ impl Object {
     }
 }
 
-/// The words that begin a statement which makes an object.
+/// Keywords that start an object definition.
 pub const KEYWORDS: &[&str] = &[
     "node",
     "primitive",
@@ -160,12 +163,12 @@ pub const KEYWORDS: &[&str] = &[
     "xml",
 ];
 
-/// Every statement of a text.
+/// Parses all statements in a text.
 pub fn parse_all(source: &str) -> Result<Vec<Object>, SyntaxError> {
     statements(source)?.iter().map(parse_statement).collect()
 }
 
-/// One statement.
+/// Parses one statement.
 pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
     let mut cursor = Cursor {
         words: &statement.words,
@@ -285,7 +288,7 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
     })
 }
 
-/// Roles as the schema has them.
+/// Normalizes role names to the schema's spelling.
 fn spell_roles(element: &mut Element) {
     for name in ["role", "rsc-role", "with-rsc-role"] {
         let typed = element.get(name);
@@ -303,7 +306,7 @@ fn spell_roles(element: &mut Element) {
     }
 }
 
-/// `xml <...>`: the element as it is.
+/// Parses `xml <...>`, taking the element verbatim.
 fn raw(statement: &Statement) -> Result<(Place, Element), SyntaxError> {
     let element = xml::parse(&statement.rest, &Limits::CIB).map_err(|error| {
         SyntaxError::at(
@@ -340,7 +343,8 @@ fn raw(statement: &Statement) -> Result<(Place, Element), SyntaxError> {
     }
 }
 
-/// Whose defaults a set is that does not say so, as crmsh writes them: its options tell, else its id.
+/// Decides whether a bare set, as crmsh writes it, holds resource or operation defaults: by its
+/// option names, or by its id if it has none.
 fn defaults_of(set: &Element) -> Place {
     const OF_OPERATIONS: &[&str] = &[
         "timeout",
@@ -365,7 +369,7 @@ fn defaults_of(set: &Element) -> Place {
     }
 }
 
-/// A place among the words of a statement.
+/// A position in a statement's words.
 pub(super) struct Cursor<'a> {
     words: &'a [Word],
     at: usize,
@@ -373,12 +377,12 @@ pub(super) struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    /// The next word, left where it is.
+    /// Returns the next word without consuming it.
     pub(super) fn peek(&self) -> Option<&'a Word> {
         self.words.get(self.at)
     }
 
-    /// The next word, which must be there.
+    /// Consumes the next word, which is required.
     pub(super) fn next(&mut self, wanted: &str) -> Result<&'a Word, SyntaxError> {
         let word = self
             .words
@@ -388,26 +392,26 @@ impl<'a> Cursor<'a> {
         Ok(word)
     }
 
-    /// Step over the next word.
+    /// Skips the next word.
     pub(super) fn skip(&mut self) {
         self.at += 1;
     }
 
-    /// Take the next word if it is exactly this.
+    /// Consumes the next word if it equals `text`.
     pub(super) fn take(&mut self, text: &str) -> bool {
         let found = self.peek().is_some_and(|word| word.is(text));
         self.at += usize::from(found);
         found
     }
 
-    /// Whether this stands behind the next word.
+    /// Whether the word after the next one equals `text`.
     pub(super) fn is_followed_by(&self, text: &str) -> bool {
         self.words
             .get(self.at + 1)
             .is_some_and(|word| word.is(text))
     }
 
-    /// Take `name=value` if the next word is one of that name.
+    /// Consumes the next word if it is `name=value`, and returns the value.
     pub(super) fn take_pair(&mut self, name: &str) -> Option<&'a str> {
         let (found, value) = self.peek()?.pair()?;
         (found == name).then(|| {
@@ -416,7 +420,7 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// The name of an object: a word that can be an XML id.
+    /// Consumes an object name, which must be a valid XML id.
     pub(super) fn id(&mut self, of: &str) -> Result<&'a Word, SyntaxError> {
         let word = self.next(&format!("the id of the {of}"))?;
         if is_id(&word.text) {
@@ -429,7 +433,7 @@ impl<'a> Cursor<'a> {
         .cure("an id begins with a letter or _ and has letters, digits, '-', '_' and '.'"))
     }
 
-    /// Nothing may be left.
+    /// Checks that no words remain.
     pub(super) fn finish(&self) -> Result<(), SyntaxError> {
         match self.peek() {
             None => Ok(()),
@@ -440,7 +444,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// The error that something is missing at the end.
+    /// Builds the error for a missing word at the end of the statement.
     pub(super) fn missing(&self, wanted: &str) -> SyntaxError {
         let span = match self.words.get(self.at.wrapping_sub(1)) {
             Some(last) if self.at >= self.words.len() => last.span.end..last.span.end,

@@ -1,4 +1,4 @@
-//! Nodes, tags, fencing levels, access rights and alerts.
+//! Parses nodes, tags, fencing levels, ACLs and alerts.
 
 use crate::{
     language::{error::SyntaxError, lex::Word},
@@ -80,7 +80,8 @@ pub(super) fn tag(
     Ok(element)
 }
 
-/// Levels in the order of their statement; without a target they hold for every node, which `Document` knows.
+/// Parses fencing levels in statement order. `Document` expands levels without a target to every
+/// node.
 pub(super) fn topology(
     cursor: &mut Cursor<'_>,
     references: &mut References,
@@ -133,7 +134,7 @@ pub(super) fn topology(
                 .with("devices", &word.text),
         );
     }
-    // Alone, the word says that there are no levels; a target without devices is a mistake.
+    // The keyword alone means no levels, but a target without devices is an error.
     if !element.has_children() && target.attr_count() > 0 {
         return Err(cursor.missing("fence devices, for example node1: device1,device2 device3"));
     }
@@ -183,7 +184,8 @@ pub(super) fn role(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     Ok(element)
 }
 
-/// One for each object: a permission that names two holds for neither. An attribute belongs to the tag beside it.
+/// Parses one permission per object, because a permission that names two objects matches neither.
+/// An attribute belongs to the adjacent tag.
 fn permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, SyntaxError> {
     let new = || Element::new("acl_permission").with("kind", kind);
     let mut found: Vec<Element> = Vec::new();
@@ -239,7 +241,8 @@ fn permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, Synt
     Ok(found)
 }
 
-/// A comparison of an attribute with a word that is not quoted, if there is one: `@name=ip` asks for an element `<ip>`.
+/// Finds a comparison of an attribute with an unquoted word. In XPath, `@name=ip` compares with an
+/// element `<ip>`.
 fn without_quotes(path: &str) -> Option<&str> {
     let is_name = |c: char| c.is_alphanumeric() || "_-.".contains(c);
     path.match_indices('@').find_map(|(begin, _)| {
@@ -252,7 +255,7 @@ fn without_quotes(path: &str) -> Option<&str> {
     })
 }
 
-/// The XPath behind a short name.
+/// Expands an ACL shortcut to its XPath.
 pub(crate) fn shortcut(name: &str, rest: Option<&str>) -> Option<String> {
     let (subject, attribute) = match rest.map(|rest| rest.split_once(':').unwrap_or((rest, ""))) {
         Some((subject, attribute)) => (
@@ -372,7 +375,8 @@ fn select(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
                 cursor.skip();
                 element.push(Element::new(&format!("select_{kind}")));
             }
-            // Without braces the attributes are those of the alert, which may follow what it selects.
+            // Without braces, `attributes` introduces the alert's own attributes, which may follow
+            // the selection.
             "attributes" if !element.has_children() || cursor.is_followed_by("{") => {
                 cursor.skip();
                 let mut attributes = Element::new("select_attributes");

@@ -1,4 +1,4 @@
-//! Primitives, templates, groups, clones and bundles.
+//! Parses primitives, templates, groups, clones and bundles.
 
 use std::ops::Range;
 
@@ -15,10 +15,10 @@ use super::{
     set::{self, SECTIONS, unexpected},
 };
 
-/// Names that were said, with their places.
+/// Referenced names, with their source spans.
 pub(super) type References = Vec<(String, Range<usize>)>;
 
-/// The attributes of an `op` element; everything else given to an operation is a parameter of it.
+/// The attributes of an `op` element. Any other pair becomes a parameter of the operation.
 const OP_ATTRIBUTES: &[&str] = &[
     "interval",
     "timeout",
@@ -52,7 +52,7 @@ pub(super) fn primitive(cursor: &mut Cursor<'_>, tag: &str) -> Result<Element, S
     Ok(element)
 }
 
-/// `[class:[provider:]]type`; the class is ocf and the provider heartbeat where they are not named.
+/// Parses `[class:[provider:]]type`. The class defaults to ocf and the provider to heartbeat.
 fn agent_name(word: &Word, element: &mut Element) -> Result<(), SyntaxError> {
     let parts: Vec<&str> = word.text.splitn(3, ':').collect();
     let bad = |message: String| {
@@ -79,7 +79,8 @@ fn agent_name(word: &Word, element: &mut Element) -> Result<(), SyntaxError> {
     Ok(())
 }
 
-/// Parts that follow the head: attribute sets and operations. Pairs before any keyword go to `first`.
+/// Parses the attribute sets and operations after the head. Pairs before any keyword go into a set
+/// with the tag `first`.
 pub(super) fn parts(
     cursor: &mut Cursor<'_>,
     element: &mut Element,
@@ -121,7 +122,7 @@ pub(super) fn parts(
                 } else if let Some(id) = cursor.take_pair("$id") {
                     found.set("id", id);
                 } else if let Some(word) = cursor.peek().filter(|word| word.pair().is_some()) {
-                    // It would become a parameter of the agent.
+                    // Reject the pair; it would otherwise become an agent parameter.
                     let what = format!("{:?} is not expected here", word.text);
                     return Err(SyntaxError::at(word.span.clone(), what).cure(
                         "operations takes $id=ID or $id-ref=ID; a shell takes $id away unless it stands in single quotes",
@@ -182,7 +183,7 @@ fn wrong_part(word: &Word, operations: bool) -> SyntaxError {
     }
 }
 
-/// Operations stand where the first of them was written.
+/// Reserves the position of `<operations>` where the first operation was written.
 fn place_operations(element: &mut Element) {
     if element.child("operations").is_none() {
         element.push(Element::new("operations"));

@@ -1,4 +1,4 @@
-//! Lists of `name=value`, and the rules that say when they apply.
+//! Parses `name=value` lists and their rules.
 
 use crate::{
     language::{error::SyntaxError, lex::Word},
@@ -8,7 +8,7 @@ use crate::{
 
 use super::{Cursor, is_id};
 
-/// Words that end a list of pairs and begin another part of the same statement.
+/// Keywords that end a list of pairs and start the next part of the statement.
 pub(super) const SECTIONS: &[&str] = &[
     "params",
     "meta",
@@ -32,7 +32,7 @@ pub(super) const SECTIONS: &[&str] = &[
     "}",
 ];
 
-/// `property`, `rsc_defaults`, `op_defaults`: an optional id, rules, pairs.
+/// Parses `property`, `rsc_defaults` or `op_defaults`: an optional id, rules and pairs.
 pub(super) fn options(
     cursor: &mut Cursor<'_>,
     tag: &str,
@@ -105,7 +105,7 @@ fn body(cursor: &mut Cursor<'_>, element: &mut Element) -> Result<(), SyntaxErro
     Ok(())
 }
 
-/// `NAME`, or `$ID:NAME` where others refer to the pair with `@ID`.
+/// Parses `NAME`, or `$ID:NAME` for a pair that others reference as `@ID`.
 fn named<'a>(word: &Word, name: &'a str) -> Result<(Option<&'a str>, &'a str), SyntaxError> {
     let Some(rest) = name.strip_prefix('$') else {
         return Ok((None, name));
@@ -119,7 +119,7 @@ fn named<'a>(word: &Word, name: &'a str) -> Result<(Option<&'a str>, &'a str), S
     }
 }
 
-/// After a part of a statement: what follows must be another part, else the word is wrong.
+/// Builds the error for a word that does not start another part of the statement.
 pub(super) fn unexpected(word: &Word) -> SyntaxError {
     let error = SyntaxError::at(
         word.span.clone(),
@@ -131,7 +131,7 @@ pub(super) fn unexpected(word: &Word) -> SyntaxError {
     }
 }
 
-/// A score with its colon: `100:`, `inf:`, `-inf:`; how the CIB writes it.
+/// Converts a score with a colon (`100:`, `inf:`, `-inf:`) to its CIB form.
 pub fn split_score(word: &str) -> Option<String> {
     let text = word.strip_suffix(':')?;
     let (sign, number) = match text.as_bytes().first()? {
@@ -202,7 +202,7 @@ pub(super) fn rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     Ok(element)
 }
 
-/// The error of a word that should be a score.
+/// Builds the error for an invalid score.
 pub(super) fn bad_score(word: &Word) -> SyntaxError {
     SyntaxError::at(word.span.clone(), format!("{:?} is no score", word.text))
         .cure("a score is a whole number or [-]inf with a colon, for example 100: or -inf:")

@@ -1,4 +1,5 @@
-//! What statements are made of: pairs, expressions of rules, resources and sets of constraints, permissions.
+//! Prints the parts of statements: pairs, rule expressions, constraint resources and sets, and
+//! permissions.
 
 use super::{BREAK, quoted, value_text, word};
 use crate::language::{
@@ -7,7 +8,7 @@ use crate::language::{
 };
 use crate::xml::Element;
 
-/// An id as a statement begins with it: `ID: `, or `$id=ID ` where crmsh would not take it for one.
+/// Formats a leading id as `ID: `, or as `$id=ID ` if crmsh would not recognize it.
 pub(super) fn own_id(id: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-');
     if id.chars().all(plain) {
@@ -17,26 +18,26 @@ pub(super) fn own_id(id: &str) -> String {
     }
 }
 
-/// The parts of a set in the order in which the language has them.
+/// Returns a set's children with the rules first, as the language requires.
 pub(super) fn rules_first(set: &Element) -> Vec<&Element> {
     let mut children: Vec<&Element> = set.children().collect();
     children.sort_by_key(|child| !child.is("rule"));
     children
 }
 
-/// Whether an element is a resource, or the name of one.
+/// Whether an element is a resource or a reference to one.
 pub(super) fn is_member(element: &Element) -> bool {
     element.is(MEMBER) || document::is_resource(element.tag())
 }
 
-/// What an element says itself, as pairs.
+/// Appends an element's attributes as `name=value` pairs.
 pub(super) fn attributes(element: &Element, out: &mut String) {
     for (name, value) in element.attrs() {
         out.push_str(&format!(" {name}={}", value_text(value)));
     }
 }
 
-/// An agent as the language names it.
+/// Formats an agent name.
 pub(super) fn agent_text(element: &Element) -> Option<String> {
     let (class, kind) = (element.get("class")?, element.get("type")?);
     Some(match (class, element.get("provider")) {
@@ -47,10 +48,10 @@ pub(super) fn agent_text(element: &Element) -> Option<String> {
     })
 }
 
-/// A name and its value; nothing where the language has no way to say it.
+/// Formats a pair. Returns `None` if the language cannot express it.
 pub(super) fn pair(pair: &Element) -> Option<String> {
     let name = pair.get("name");
-    // crmsh makes an id of a name, and one that can't be an id breaks the whole file that it is in.
+    // crmsh derives an id from the name, and an invalid id makes it reject the whole file.
     let fits = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
     if name.is_some_and(|name| !name.chars().all(fits)) {
         return None;
@@ -67,7 +68,7 @@ pub(super) fn pair(pair: &Element) -> Option<String> {
     })
 }
 
-/// An expression of a rule.
+/// Formats a rule expression.
 pub(super) fn expression(element: &Element) -> Option<String> {
     let get = |name: &str| element.get(name);
     if element.is("date_expression") {
@@ -112,7 +113,7 @@ pub(super) fn expression(element: &Element) -> Option<String> {
     Some(format!("{attribute} {kind}{operation} {value}"))
 }
 
-/// The fields of a date.
+/// Appends the fields of a date specification or duration.
 fn fields(element: &Element, out: &mut String) {
     for (name, value) in element.attrs().filter(|(name, _)| *name != "id") {
         out.push_str(&format!(" {name}={}", value_text(value)));
@@ -146,7 +147,7 @@ pub(super) fn resources(
     Some(())
 }
 
-/// How a set begins and ends.
+/// Returns a set's opening and closing brackets.
 fn brackets(set: &Element) -> (&'static str, &'static str) {
     match (set.get("sequential"), set.get("require-all")) {
         (Some("false"), Some("false")) => ("[ ", " ]"),
@@ -156,7 +157,7 @@ fn brackets(set: &Element) -> (&'static str, &'static str) {
     }
 }
 
-/// Sets one after the other.
+/// Formats a sequence of resource sets.
 pub(super) fn sets_text(sets: &[&Element], suffix: &str) -> Option<String> {
     let mut parts = Vec::new();
     for set in sets {
@@ -174,7 +175,7 @@ pub(super) fn sets_text(sets: &[&Element], suffix: &str) -> Option<String> {
     Some(parts.join(" "))
 }
 
-/// A role with its permissions.
+/// Formats an ACL role with its permissions.
 pub(super) fn role(element: &Element) -> Option<String> {
     let mut out = format!("role {}", element.id()?);
     if let Some(text) = element.get("description") {
@@ -199,7 +200,7 @@ pub(super) fn role(element: &Element) -> Option<String> {
     Some(out)
 }
 
-/// The short name of a path, if it has one.
+/// Returns the ACL shortcut for an XPath, if there is one.
 fn short_path(path: &str) -> Option<String> {
     let quoted: Vec<&str> = path.split('\'').skip(1).step_by(2).collect();
     let candidates = |names: &[&str]| -> Vec<String> {

@@ -10,7 +10,7 @@ fn problem(text: &str) -> String {
 }
 
 #[test]
-fn reads_what_it_should() {
+fn parses_valid_documents() {
     let text = "\u{feff}<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<!-- x --><a b='1&#x41;&amp;\n&#10;\"'>\n  \
                 <!-- in -->text<c/>\n<d e=\"é\"></d ></a>\n<!-- after -->";
     let e = parse(text, &Limits::CIB).unwrap();
@@ -22,7 +22,7 @@ fn reads_what_it_should() {
 }
 
 #[test]
-fn keeps_text_when_asked() {
+fn keeps_text_when_configured() {
     let text =
         "<!DOCTYPE resource-agent SYSTEM \"ra-api-1.dtd\"><a>x &lt; y<![CDATA[<z>]]><b/></a>";
     let e = parse(text, &Limits::METADATA).unwrap();
@@ -41,7 +41,7 @@ fn keeps_text_when_asked() {
 }
 
 #[test]
-fn says_where_and_why() {
+fn errors_report_position_and_cause() {
     for (text, expected) in [
         ("", "line 1, column 1: no element in the document"),
         ("<a>\n<b></a>", "line 2, column 4: </a> where </b> belongs"),
@@ -106,7 +106,7 @@ fn says_where_and_why() {
 }
 
 #[test]
-fn bounds_hold() {
+fn limits_are_enforced() {
     let limits = Limits {
         bytes: 1000,
         depth: 3,
@@ -149,7 +149,7 @@ fn reads_every_recorded_cib() {
     }
 }
 
-/// Any tree that can be written.
+/// Generates arbitrary serializable trees.
 pub(crate) fn any_element() -> impl Strategy<Value = Element> {
     let name = "[a-z_][a-z0-9_-]{0,5}";
     let value = prop_oneof![
@@ -191,19 +191,19 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn what_is_written_reads_back(e in any_element()) {
+    fn trees_round_trip(e in any_element()) {
         prop_assert_eq!(&parse(write::compact(&e), &Limits::CIB).unwrap(), &e);
         prop_assert_eq!(&parse(write::pretty(&e), &Limits::CIB).unwrap(), &e);
     }
 
     #[test]
-    fn no_bytes_make_it_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         let _ = parse(&bytes, &Limits::CIB);
         let _ = parse(&bytes, &Limits::METADATA);
     }
 
     #[test]
-    fn no_markup_makes_it_panic(text in "[<>/!?&;='\"\\[\\]a#x0-9é \n-]{0,60}") {
+    fn arbitrary_markup_does_not_panic(text in "[<>/!?&;='\"\\[\\]a#x0-9é \n-]{0,60}") {
         let _ = parse(&text, &Limits::CIB);
         let _ = parse(format!("<a>{text}</a>"), &Limits::METADATA);
         let _ = parse(format!("<a {text}/>"), &Limits::METADATA);

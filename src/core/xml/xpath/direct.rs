@@ -1,5 +1,5 @@
-//! The paths that daemons write by the thousand, `/cib/status/node_state[@id='1']`, are walked without numbering the
-//! document first.
+//! Fast path for the simple paths that daemons use constantly, such as
+//! `/cib/status/node_state[@id='1']`. They are evaluated without numbering the document.
 
 use super::{
     super::Element,
@@ -7,7 +7,7 @@ use super::{
     parse::{Axis, Comparison, Expr, Function, Step, Test},
 };
 
-/// The matches, if the expression is nothing but such a path.
+/// Returns the matches, or `None` if the expression is not such a simple path.
 pub(super) fn select<'a>(expr: &Expr, root: &'a Element) -> Option<Vec<Match<'a>>> {
     let Expr::Path {
         absolute: true,
@@ -73,7 +73,8 @@ fn passes(element: &Element, step: &Step) -> bool {
         })
 }
 
-/// The predicate with its tests of attributes answered by `has`; none if it is anything else.
+/// Evaluates a predicate, using `has` for attribute tests. Returns `None` for any other kind of
+/// predicate.
 fn condition(expr: &Expr, has: &mut dyn FnMut(&str, Option<&str>) -> bool) -> Option<bool> {
     match expr {
         Expr::And(a, b) => Some(condition(a, has)? & condition(b, has)?),

@@ -1,5 +1,5 @@
-//! Values and their rules. Elements are numbered from 1 in document order, 0 is the document itself, so that everything
-//! below an element is the range behind it.
+//! XPath evaluation. Elements are numbered from 1 in document order and 0 is the document node, so
+//! an element's descendants are the range that follows it.
 
 use std::cell::Cell;
 
@@ -9,7 +9,7 @@ use super::{
     parse::{Axis, Comparison, Expr, Function, Step, Test},
 };
 
-/// Nodes looked at before an evaluation gives up: so many, and a few times the document.
+/// Base budget of node visits per evaluation. `FUEL_PER_ELEMENT` is added for each element.
 const FUEL: u64 = 5_000_000;
 const FUEL_PER_ELEMENT: u64 = 20;
 
@@ -27,9 +27,9 @@ pub(super) struct Document<'a> {
 struct Item<'a> {
     element: &'a Element,
     parent: u32,
-    /// One behind the last item below this one.
+    /// Exclusive end of the range of descendants.
     end: u32,
-    /// Among the nodes of its parent.
+    /// Index among the parent's nodes.
     index: u32,
 }
 
@@ -53,7 +53,7 @@ enum Value {
     Boolean(bool),
 }
 
-/// Where an expression is evaluated.
+/// The evaluation context.
 #[derive(Clone, Copy)]
 struct Context {
     place: Place,
@@ -192,7 +192,8 @@ impl<'a> Document<'a> {
         let mut steps = steps;
         while let Some((step, rest)) = steps.split_first() {
             steps = rest;
-            // `//name` is `descendant-or-self::node()/child::name`: without a predicate that counts, one walk below.
+            // `//name` is `descendant-or-self::node()/child::name`. Without a positional predicate,
+            // one descendant scan suffices.
             let below = step.axis == Axis::DescendantOrSelf
                 && step.test == Test::Any
                 && step.predicates.is_empty();

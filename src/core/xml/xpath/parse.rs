@@ -1,4 +1,4 @@
-//! The grammar: one function per level of precedence.
+//! Recursive-descent XPath parser, with one function per precedence level.
 
 #[derive(Debug, Clone)]
 pub(super) enum Expr {
@@ -81,7 +81,7 @@ pub(super) enum Function {
     Number,
 }
 
-/// Name, function, least and most arguments.
+/// Name, function, and minimum and maximum number of arguments.
 const FUNCTIONS: [(&str, Function, usize, usize); 18] = [
     ("last", Function::Last, 0, 0),
     ("position", Function::Position, 0, 0),
@@ -119,7 +119,7 @@ const AXES: [(&str, Axis); 10] = [
 const MOST_BYTES: usize = 16 << 10;
 const DEEPEST: usize = 64;
 
-/// Character offset and what is wrong there.
+/// Character offset and error message.
 pub(super) type Problem = (usize, String);
 
 pub(super) fn parse(text: &str) -> Result<Expr, Problem> {
@@ -466,7 +466,7 @@ fn any_below() -> Step {
 }
 
 impl Expr {
-    /// Whether its value as a predicate could depend on the place among the other candidates.
+    /// Whether the predicate's value may depend on the context position or size.
     pub(super) fn is_positional(&self) -> bool {
         self.is_number() || self.asks_position()
     }

@@ -46,7 +46,7 @@ fn find(xpath: &str) -> String {
 }
 
 #[test]
-fn what_tools_ask() {
+fn typical_tool_queries_match() {
     for (xpath, expected) in [
         ("/cib", "cib"),
         ("/", "cib"),
@@ -101,7 +101,7 @@ fn what_tools_ask() {
 }
 
 #[test]
-fn what_is_wrong_is_said() {
+fn invalid_expressions_report_errors() {
     for (xpath, expected) in [
         (
             "",
@@ -138,7 +138,7 @@ fn any_text_can_be_a_literal() {
 }
 
 #[test]
-fn an_expensive_expression_is_stopped() {
+fn expensive_expression_is_aborted() {
     let wide = (0..3000).fold(Element::new("r"), |e, _| e.with_child(Element::new("a")));
     let xpath = XPath::parse("//a[count(//a[count(//a) > 1]) > 1]").unwrap();
     assert!(matches!(
@@ -149,13 +149,13 @@ fn an_expensive_expression_is_stopped() {
 
 proptest! {
     #[test]
-    fn no_text_makes_it_panic(text in "[a-c/@*.\\[\\]()='0-9 :|<>!,é-]{0,30}") {
+    fn arbitrary_text_does_not_panic(text in "[a-c/@*.\\[\\]()='0-9 :|<>!,é-]{0,30}") {
         find(&text);
     }
 }
 
 #[test]
-fn what_is_walked_directly_comes_to_the_same_as_what_is_not() {
+fn fast_path_matches_general_evaluation() {
     for path in [
         "/cib/status/node_state[@id='1' and not(@uname='n2')]",
         "/cib/status/node_state[@id='2' and not(@uname='n2')]",

@@ -1,4 +1,4 @@
-//! The recorded runs of `cibadmin`, as commands: what the reference did to a CIB is what we do.
+//! Replays recorded `cibadmin` runs as commands and compares the results with Pacemaker's.
 
 use crate::{
     cib::{Cib, Command, Op, Origin, Target, apply, query},
@@ -36,7 +36,7 @@ fn read(value: &serde_json::Value) -> Option<Element> {
     parse(text(value)?, &Limits::CIB).ok()
 }
 
-/// What does not count: feature set, bookkeeping.
+/// Removes attributes that are not compared: the feature set and update metadata.
 fn bare(mut root: Element) -> Element {
     for name in [
         "crm_feature_set",
@@ -50,7 +50,7 @@ fn bare(mut root: Element) -> Element {
     root
 }
 
-/// The command of a recorded command line, where it is one that needs no more than the CIB room.
+/// Converts a recorded command line to a command, if the `cib` module alone can run it.
 fn command(case: &serde_json::Value) -> Option<Command> {
     let args: Vec<&str> = case["args"]
         .as_array()?
@@ -96,7 +96,7 @@ fn command(case: &serde_json::Value) -> Option<Command> {
 }
 
 #[test]
-fn recorded_runs_come_out_the_same() {
+fn results_match_recorded_runs() {
     let Some(cases) = cases() else { return };
     let (mut run, mut wrong) = (0, Vec::new());
     for case in &cases {
@@ -150,7 +150,7 @@ fn recorded_runs_come_out_the_same() {
 }
 
 #[test]
-fn the_recorded_file_digest_is_ours() {
+fn on_disk_digest_matches_recorded_digest() {
     let Some(cases) = cases() else { return };
     let case = cases
         .iter()

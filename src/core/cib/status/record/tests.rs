@@ -58,7 +58,7 @@ fn entries(cib: &Cib) -> String {
 }
 
 #[test]
-fn an_entry_has_everything() {
+fn entry_contains_all_attributes() {
     let cib = after(&[execution("a_start_0", ExecStatus::Done, 0, 0)]);
     let entry = cib.root().find_id("a_last_0").unwrap();
     assert_eq!(
@@ -81,7 +81,7 @@ fn an_entry_has_everything() {
 
 // rules/cluster §13, §13.1
 #[test]
-fn entries_have_the_ids_that_are_looked_for() {
+fn entries_have_the_expected_ids_and_fail_counts() {
     use ExecStatus::{Cancelled, Done, Error, TimedOut};
     for (op, status, rc, target, expected, count) in [
         ("a_start_0", Done, 0, 0, "a_last_0 start 0:0", None),
@@ -170,7 +170,7 @@ fn entries_have_the_ids_that_are_looked_for() {
 }
 
 #[test]
-fn a_failure_keeps_the_last_good_result() {
+fn failure_keeps_the_last_successful_result() {
     let cib = after(&[
         execution("a_monitor_10000", ExecStatus::Done, 0, 0),
         execution("a_monitor_10000", ExecStatus::Done, 7, 0),
@@ -215,7 +215,7 @@ fn pending_entries_are_overwritten_and_cancelled_ones_deleted() {
 }
 
 #[test]
-fn writes_of_entries_are_seen_in_the_patch() {
+fn written_entries_are_found_in_the_patch() {
     let first = apply(
         &Cib::empty(),
         &result(
@@ -244,7 +244,7 @@ fn writes_of_entries_are_seen_in_the_patch() {
 }
 
 #[test]
-fn what_a_node_knows_itself_is_laid_over_what_is_written() {
+fn local_history_is_merged_over_the_cib() {
     let old = after(&[
         execution("a_start_0", ExecStatus::Done, 0, 0),
         execution("b_start_0", ExecStatus::Done, 0, 0),
@@ -257,7 +257,7 @@ fn what_a_node_knows_itself_is_laid_over_what_is_written() {
 }
 
 #[test]
-fn a_start_that_will_not_run_leaves_nothing_that_looks_active() {
+fn withdrawn_start_leaves_no_active_history() {
     let done = |op: &str| execution(op, ExecStatus::Done, 0, 0);
     let start = Execution {
         call_id: -1,
