@@ -1,4 +1,5 @@
-//! The door for tools: a Unix socket, and the kernel's word for who is at the other end.
+//! The admin API for local tools: a Unix socket, with clients authenticated by their peer
+//! credentials.
 
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::Path;
@@ -28,13 +29,13 @@ use super::{
 use crate::process::names;
 use crate::terms::CrmExit;
 
-/// Requests that one tool may have under way.
+/// Maximum number of concurrent requests per connection.
 const CONCURRENT: usize = 32;
 
-/// Opens the socket. Everyone may connect; what they may ask is decided for each request.
+/// Listens on the socket. Any user may connect; each request is authorized separately.
 ///
 /// # Errors
-/// Names the socket that cannot be made.
+/// Fails if the socket cannot be created.
 pub async fn serve(
     socket: &Path,
     admin_group: &str,
@@ -51,7 +52,7 @@ pub async fn serve(
         .max_encoding_message_size(MESSAGE_BYTES);
     tokio::spawn(async move {
         let end = async move {
-            // An error means that the door was dropped, which is the same.
+            // An error means that the listener was dropped, which also means stop.
             let _ = stopped.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()
@@ -70,7 +71,7 @@ fn bind(socket: &Path) -> std::io::Result<UnixListener> {
     if let Some(dir) = socket.parent() {
         std::fs::create_dir_all(dir)?;
     }
-    // A socket that nobody listens on is left over from a daemon that was killed.
+    // A socket without a listener is left over from a killed daemon.
     if let Ok(there) = std::fs::symlink_metadata(socket) {
         if !there.file_type().is_socket() {
             return Err(std::io::Error::other("something else has this name"));
@@ -91,7 +92,7 @@ struct Door {
 }
 
 impl Door {
-    /// Who asks, what, and whether they may.
+    /// Authenticates the caller, decodes the request and authorizes it.
     async fn enter(
         &self,
         request: &Request<Frame>,
@@ -110,7 +111,7 @@ impl Door {
             convert::message(request.get_ref()).map_err(|e| Refusal::Status(e.message().into()))?;
         if let Some(behalf) = Behalf::of(&wanted).map_err(Refusal::Status)? {
             let (service, admin_group) = (Arc::clone(&self.service), self.admin_group.clone());
-            // Users and tickets are looked up in files.
+            // Looking up users and access tokens reads files.
             let looked_up = tokio::task::spawn_blocking(move || {
                 let holder = behalf.holder(&caller, &admin_group, service.as_ref());
                 holder.map(|holder| (holder, behalf.request))
@@ -141,8 +142,8 @@ enum Refusal {
 }
 
 impl Caller {
-    /// Name and groups of a user, whose connection may say one more. Only as good as the system's user database; the uid itself
-    /// is certain.
+    /// Looks up a user's name and groups, adding the connection's GID. The UID is trusted; the rest
+    /// is only as reliable as the system's user database.
     pub fn known(uid: u32, gid: Option<u32>, admin_group: &str) -> Self {
         let user = names::User::find(&uid.to_string());
         let mut groups = user.as_ref().map(names::User::groups).unwrap_or_default();
@@ -152,7 +153,8 @@ impl Caller {
         Self {
             uid,
             user: user.map_or_else(|| format!("uid-{uid}"), |user| user.name),
-            // A daemon that is not root (a demo in a user namespace) belongs to the user who started it.
+            // For a non-root daemon (a demo in a user namespace), the user who started it is an
+            // admin.
             admin: uid == 0 || own || groups.iter().any(|group| group == admin_group),
             groups,
             own,
@@ -193,7 +195,7 @@ impl Admin for Door {
     }
 }
 
-/// A tool's hold on the daemon of its node.
+/// A tool's connection to the local daemon.
 #[derive(Clone)]
 pub struct Client {
     client: AdminClient<Channel>,
@@ -204,11 +206,12 @@ impl Client {
     /// Connects to the socket.
     ///
     /// # Errors
-    /// Says that no daemon listens there.
+    /// Fails if no daemon is listening.
     pub async fn connect(socket: &Path) -> Result<Self, Error> {
         let name = socket.display().to_string();
         let path = socket.to_owned();
-        // Says so at once when nobody listens; tonic would say "transport error".
+        // Connect directly to get a specific error at once; tonic would report only "transport
+        // error".
         let first = UnixStream::connect(socket).await;
         let first = first.map_err(|e| match e.kind() {
             std::io::ErrorKind::PermissionDenied => no_permission(&name),
@@ -236,10 +239,10 @@ impl Client {
         Ok(Self { client, socket })
     }
 
-    /// Asks and waits for the answer.
+    /// Sends a request and waits for the response.
     ///
     /// # Errors
-    /// Says that the daemon went away.
+    /// Fails if the connection to the daemon is lost.
     pub async fn call(&mut self, request: &AdminRequest) -> Result<AdminAnswer, Error> {
         let wanted = convert::frame(request);
         if wanted.body.len() > REQUEST_BYTES {
@@ -250,10 +253,10 @@ impl Client {
         convert::message(answer.get_ref()).map_err(|e| no_daemon(&self.socket, e.message()))
     }
 
-    /// Changes of the CIB from now on.
+    /// Subscribes to future CIB changes.
     ///
     /// # Errors
-    /// Says that the daemon went away or refused.
+    /// Fails if the connection is lost or the daemon rejects the request.
     pub async fn subscribe(
         &mut self,
     ) -> Result<impl Stream<Item = Result<ChangeNotice, Error>> + use<>, Error> {
@@ -281,7 +284,8 @@ fn no_permission(socket: &str) -> Error {
     }
 }
 
-/// Said before anything is sent: the daemon would only hang up.
+/// Builds the error for an oversized request. It is checked before sending, because the daemon
+/// would just close the connection.
 fn too_large(bytes: usize) -> Error {
     let mib = |bytes: usize| bytes.div_ceil(1 << 20);
     Error::Refused {
@@ -301,10 +305,10 @@ fn no_daemon(socket: &str, detail: &str) -> Error {
     }
 }
 
-/// One question from a tool that has no runtime.
+/// Sends one request from a tool that has no async runtime.
 ///
 /// # Errors
-/// Says that no daemon answers.
+/// Fails if no daemon responds.
 pub fn call_blocking(
     socket: &Path,
     request: &AdminRequest,
@@ -314,10 +318,11 @@ pub fn call_blocking(
     Ok(answers.pop().expect("one answer to one question"))
 }
 
-/// Several questions at once, over one connection, from a tool that has no runtime. Answers come in the questions' order.
+/// Sends several requests concurrently over one connection, from a tool that has no async runtime.
+/// Responses are in request order.
 ///
 /// # Errors
-/// Says that no daemon answers.
+/// Fails if no daemon responds.
 pub fn call_all_blocking(
     socket: &Path,
     requests: &[AdminRequest],

@@ -1,5 +1,5 @@
-//! Who may ask what: one function, before anything else is done with a tool's request. Deny is the
-//! default; executor and fencer have no socket of their own that could forget to ask.
+//! Authorization of admin requests. One function runs before any request is handled, and denies by
+//! default. The executor and fencer have no sockets of their own that could bypass it.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,36 +15,37 @@ use crate::cib::{Cib, Origin};
 use crate::executor::SAID;
 use crate::xml::Element;
 
-/// What a caller may do.
+/// The permissions granted to a caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Grant {
-    /// Everything.
+    /// Full access.
     All,
-    /// What the ACLs in the CIB grant this user.
+    /// Access as granted by the ACLs in the CIB.
     Acl,
 }
 
-/// A caller may not do what it asked.
+/// Error for a request that the caller is not authorized to make.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("permission denied for user `{user}` (uid {uid}): {why}; run it as root{cure}")]
 pub struct Denied {
     uid: u32,
     user: String,
     why: &'static str,
-    /// What would help beside being root.
+    /// Remedies other than running as root.
     cure: String,
 }
 
-/// The user as whom a cluster runs, by the name that ACLs know.
+/// The cluster's service user, as named in ACLs.
 const OWN_USER: &str = "hacluster";
 
 impl Caller {
-    /// Whether no ACL holds this user: root, the cluster's own user, and as whom the daemon itself runs.
+    /// Whether the user is exempt from ACLs: root, `hacluster`, or the daemon's own user.
     pub fn is_trusted(&self) -> bool {
         self.uid == 0 || self.own || self.user == OWN_USER
     }
 
-    /// Writes down who asks. The user is who the kernel says it is; nothing that the tool claims counts.
+    /// Records the caller in the origin. The user comes from the peer credentials; the tool's own
+    /// claims are overwritten.
     pub fn sign(&self, origin: &mut Origin, cib: &Cib) {
         let known = self.uid == 0 || !self.own || !acls_are_on(cib);
         let name = if known { self.user.as_str() } else { OWN_USER };
@@ -54,11 +55,11 @@ impl Caller {
     }
 }
 
-/// May this caller ask this? Without ACLs, the admin group may do everything; with them, its members have the rights that
-/// the ACLs grant, as all others.
+/// Authorizes a request. With ACLs disabled, the admin group has full access. With ACLs enabled,
+/// its members have only the permissions that the ACLs grant, like all other users.
 ///
 /// # Errors
-/// Names the user and what would help.
+/// Names the user and the possible remedies.
 pub fn authorise(
     caller: &Caller,
     admin_group: &str,
@@ -125,8 +126,8 @@ pub fn authorise(
     }
 }
 
-/// What the process asks that serves metrics and the page. It runs as the cluster's own user, whatever group administrates the
-/// cluster.
+/// Whether this is one of the read-only requests of the metrics and web UI process. That process
+/// runs as the cluster's service user, regardless of the admin group.
 fn only_looks(request: &AdminRequest) -> bool {
     match request {
         AdminRequest::Query { command, .. } => !command.op.writes(),
@@ -141,16 +142,16 @@ fn only_looks(request: &AdminRequest) -> bool {
     }
 }
 
-/// What somebody needs who asks this, and is no administrator.
+/// The permission that a non-administrator needs for a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Needed {
-    /// Some role: what is read and written is looked at piece by piece.
+    /// Any ACL role. Reads and writes are then checked per element.
     Role,
-    /// The right to read everything.
+    /// Permission to read everything.
     ReadAll,
-    /// The right to change the whole status.
+    /// Permission to write the entire status section.
     WriteStatus,
-    /// Nothing helps.
+    /// No ACL suffices.
     Administrator,
 }
 
@@ -164,9 +165,9 @@ impl Needed {
             AdminRequest::Log { .. } | AdminRequest::Show { .. } | AdminRequest::About { .. } => {
                 Self::ReadAll
             }
-            // Whoever has any rights may take them to a browser.
+            // Any user with a role may log in to the web UI with that role.
             AdminRequest::Call(name, _) if name == GUESTS => Self::Role,
-            // The whole CIB as it was is in them.
+            // Scheduler inputs contain the entire CIB.
             AdminRequest::Call(name, _) if name == INPUTS => Self::ReadAll,
             AdminRequest::Cleanup { .. } => Self::WriteStatus,
             AdminRequest::Call(name, _) if name == attributes::NAME => Self::WriteStatus,
@@ -188,7 +189,7 @@ impl Needed {
     }
 }
 
-/// The cluster option, as it stands in the CIB. // rules/cluster §6.1
+/// Whether the `enable-acl` cluster option is set. // rules/cluster §6.1
 fn acls_are_on(cib: &Cib) -> bool {
     options::boolean(cib, "enable-acl")
 }

@@ -1,5 +1,5 @@
-//! The cluster's authority: whoever has its key makes nodes. And a node's part in that, a key of its own with the request to
-//! sign it. How the files change without ever being unusable is in `keyring.rs`.
+//! The cluster CA, whose key can issue node certificates, and node keys with their signing
+//! requests. `keyring.rs` describes how the files are replaced crash-safely.
 
 use std::path::Path;
 
@@ -16,38 +16,38 @@ use super::tls::{
 use super::{Error, node, tls};
 use crate::terms::{NodeId, NodeName};
 
-/// The key of the authority that signs, and of the one that will.
+/// File names of the keys of the current signing CA and of the next one.
 const KEY: &str = "ca.key";
 const NEXT_KEY: &str = "ca.next.key";
 
-/// The cluster's authority with its key: whoever has it can make nodes.
+/// The cluster CA with its private key, which can issue node certificates.
 pub struct Authority {
     ca: CertificateDer<'static>,
     key: KeyPair,
 }
 
-/// What a certificate says.
+/// The contents of a node certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Issue {
-    /// Of which cluster.
+    /// The cluster's UUID.
     pub cluster: Uuid,
-    /// Of which node.
+    /// The node id.
     pub node: NodeId,
-    /// Each new certificate of a node has a greater one: with it, the older ones end.
+    /// Increases with each new certificate of a node, which revokes the older ones.
     pub generation: u64,
-    /// Until when it is good, in seconds since 1970; whole days count. None for as good as ever.
+    /// Expiry in Unix seconds, rounded up to a whole day. `None` means practically no expiry.
     pub until_s: Option<i64>,
 }
 
 impl Authority {
-    /// A new authority.
+    /// Creates a new CA.
     ///
     /// # Errors
-    /// Fails when the system has no randomness.
+    /// Fails if the system random number generator is unavailable.
     pub fn create(cluster: Uuid) -> Result<Self, Error> {
         let key = KeyPair::generate().map_err(crypto)?;
         let mut params = CertificateParams::default();
-        // One that replaces another has another name: by it a certificate finds who signed it.
+        // Each CA needs a unique name, because certificates identify their issuer by name.
         let number = Uuid::new_v4().simple().to_string();
         let name = format!("systole cluster {cluster} {}", &number[..8]);
         params.distinguished_name.push(DnType::CommonName, name);
@@ -69,22 +69,23 @@ impl Authority {
         fingerprint(&self.ca)
     }
 
-    /// Key and certificate, as PEM. Not for printing.
+    /// Returns the key and certificate as PEM. Must not be logged.
     pub fn to_pem(&self) -> String {
         self.key.serialize_pem() + &to_pem(&self.ca)
     }
 
-    /// A secret for one purpose: whoever has the key comes to the same, and nobody can tell the key from it.
+    /// Derives a secret for one purpose from the CA key. The derivation is deterministic and
+    /// one-way.
     pub(super) fn derive(&self, purpose: &[u8]) -> String {
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &self.key.serialize_der());
         let tag = ring::hmac::sign(&key, purpose);
         tag.as_ref().iter().map(|it| format!("{it:02x}")).collect()
     }
 
-    /// Reads both from one text.
+    /// Parses the key and certificate from one PEM text.
     ///
     /// # Errors
-    /// Says what is missing.
+    /// Fails if either is missing.
     pub fn from_pem(pem: &str) -> Result<Self, Error> {
         let ca = tls::certificate(pem.as_bytes(), "the authority's certificate")?;
         Self::of(ca, KeyPair::from_pem(pem).map_err(crypto)?)
@@ -100,10 +101,10 @@ impl Authority {
         }
     }
 
-    /// Those whose keys are in this directory, the one that signs first. None on a witness.
+    /// Loads the CAs whose keys are in this directory, the signing CA first. Empty on a witness.
     ///
     /// # Errors
-    /// Names the file that cannot be read.
+    /// Fails if a file cannot be read.
     pub fn all(dir: &Path) -> Result<Vec<Self>, Error> {
         let mut all = Vec::new();
         for name in [KEY, NEXT_KEY] {
@@ -116,7 +117,8 @@ impl Authority {
                 all.push(Self::from_pem(&text)?);
                 continue;
             }
-            // As `init` and `join` wrote it once: the certificate is among those that are trusted.
+            // Legacy format of `init` and `join`: the certificate is among the trusted ones in
+            // `ca.pem`.
             for ca in tls::certificates(&node::read(&dir.join("ca.pem"))?)? {
                 let key = KeyPair::from_pem(&text).map_err(crypto)?;
                 all.extend(Self::of(ca, key).ok());
@@ -125,27 +127,27 @@ impl Authority {
         Ok(all)
     }
 
-    /// Writes it down as the one that will sign.
+    /// Stores this CA as the next signing CA.
     ///
     /// # Errors
-    /// Names the file.
+    /// Fails if the file cannot be written.
     pub fn keep_as_next(&self, dir: &Path) -> Result<(), Error> {
         node::write(&dir.join(NEXT_KEY), &self.to_pem())
     }
 
-    /// Writes it down as the one that signs.
+    /// Stores this CA as the signing CA.
     ///
     /// # Errors
-    /// Names the file.
+    /// Fails if the file cannot be written.
     pub(super) fn keep(&self, dir: &Path) -> Result<(), Error> {
         node::write(&dir.join(KEY), &self.to_pem())
     }
 
-    /// Once nothing but this one is trusted, the key of the one before is of no use. In this order, so that after a crash
-    /// it is there at least once.
+    /// Replaces the previous CA's key with the next one, once only the latter is trusted. Writes
+    /// before deleting, so that a crash leaves at least one copy.
     ///
     /// # Errors
-    /// Names the file.
+    /// Fails if a file cannot be read or written.
     pub fn forget_former(dir: &Path, trusted: &str) -> Result<(), Error> {
         let next = dir.join(NEXT_KEY);
         if !next.exists() {
@@ -159,10 +161,10 @@ impl Authority {
         Ok(())
     }
 
-    /// A certificate for the key in a signing request. Nothing but the key is taken from it.
+    /// Issues a node certificate. Only the public key is taken from the signing request.
     ///
     /// # Errors
-    /// Fails when the request does not prove that its sender has the key.
+    /// Fails if the request does not prove possession of the private key.
     pub fn sign(&self, request: &[u8], issue: Issue) -> Result<CertificateDer<'static>, Error> {
         let names = [
             node_name(issue.cluster, issue.node),
@@ -173,7 +175,7 @@ impl Authority {
         self.sign_names(request, common, &names, issue.until_s)
     }
 
-    /// The same for a remote node.
+    /// Issues a certificate for a remote node.
     ///
     /// # Errors
     /// As for [`Self::sign`].
@@ -198,7 +200,7 @@ impl Authority {
         let der = CertificateSigningRequestDer::from(request.to_vec());
         let mut request = CertificateSigningRequestParams::from_der(&der).map_err(crypto)?;
         let mut params = CertificateParams::default();
-        // No more fits into a certificate; it is for people only.
+        // The common name is limited to 64 characters. It is informational only.
         common.truncate(64);
         params.distinguished_name.push(DnType::CommonName, common);
         for name in names {
@@ -212,7 +214,7 @@ impl Authority {
     }
 }
 
-/// A node's new key with the request to sign it.
+/// A node's new key and its certificate signing request.
 pub struct NewKey {
     /// The key, as PEM.
     pub(super) key_pem: String,
@@ -221,10 +223,10 @@ pub struct NewKey {
 }
 
 impl NewKey {
-    /// Draws a key, or uses the one that an earlier attempt has drawn.
+    /// Generates a key, or reuses the one from an earlier attempt.
     ///
     /// # Errors
-    /// Fails when the system has no randomness, or the old key cannot be read.
+    /// Fails if the system random number generator is unavailable, or the old key cannot be parsed.
     pub fn create(old: Option<&str>) -> Result<Self, Error> {
         let key = match old {
             Some(pem) => KeyPair::from_pem(pem),
@@ -241,17 +243,18 @@ impl NewKey {
     }
 }
 
-/// SHA-256 of the public key in a signing request.
+/// Returns the SHA-256 of the public key in a signing request.
 ///
 /// # Errors
-/// Fails when it is none.
+/// Fails if the request is invalid.
 pub(super) fn key_of(request: &[u8]) -> Result<String, Error> {
     let der = CertificateSigningRequestDer::from(request.to_vec());
     let request = CertificateSigningRequestParams::from_der(&der).map_err(crypto)?;
     Ok(fingerprint(request.public_key.der_bytes()))
 }
 
-/// From long ago, so that a node whose clock is behind can still talk; and until the end of a day.
+/// Sets the validity period. It starts in the past, so that a node with a slow clock can connect,
+/// and ends at a day boundary.
 fn good_until(params: &mut CertificateParams, until_s: Option<i64>) {
     params.not_before = rcgen::date_time_ymd(2000, 1, 1);
     let day = until_s

@@ -1,28 +1,29 @@
-//! What a process asks for somebody whom it knows: the page serves many people, and each may do what they may do at a prompt.
+//! Impersonation: requests that a process makes on behalf of an authenticated user. The web UI
+//! serves many users, each with the same permissions as on the command line.
 
 use serde::{Deserialize, Serialize};
 
 use super::guests::Hidden;
 use super::vocab::{AdminRequest, AdminService, Caller};
 
-/// Under this name it travels.
+/// The call name on the wire.
 const NAME: &str = "behalf";
 
-/// By what somebody is known.
+/// The credential that identifies the user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Pass {
-    /// A user of this machine: the kernel told whose connection it is.
+    /// A local user, identified by peer credentials.
     User(u32),
-    /// Whoever shows this ticket. The daemon looks at it by itself and takes nobody's word.
+    /// The bearer of this access token. The daemon verifies the token itself.
     Token(Hidden),
 }
 
-/// A request, and for whom it is made.
+/// A request made on behalf of a user.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Behalf {
-    /// Who asks.
+    /// The user's credential.
     pub pass: Pass,
-    /// What they ask.
+    /// The user's request.
     pub request: AdminRequest,
 }
 
@@ -34,10 +35,10 @@ impl From<Behalf> for AdminRequest {
 }
 
 impl Behalf {
-    /// A request that is made for somebody; none if it is the caller's own.
+    /// Decodes an impersonated request. Returns `None` if the request is the caller's own.
     ///
     /// # Errors
-    /// Says that it can't be read.
+    /// Fails if the body cannot be decoded.
     pub(super) fn of(request: &AdminRequest) -> Result<Option<Self>, String> {
         match request {
             AdminRequest::Call(name, body) if name == NAME => {
@@ -51,11 +52,11 @@ impl Behalf {
 }
 
 impl Behalf {
-    /// Who asks, if it may be asked for them. A user of this machine is one by the word of somebody who could do everything anyway;
-    /// a ticket speaks for itself, and may leave less than its maker's rights.
+    /// Returns the impersonated user. Only a caller with full access may assert a local user. An
+    /// access token authenticates itself, and its scope may restrict its creator's permissions.
     ///
     /// # Errors
-    /// Says why not.
+    /// Returns the reason for the denial.
     pub(super) fn holder(
         &self,
         says: &Caller,
@@ -69,7 +70,7 @@ impl Behalf {
     }
 }
 
-/// A user of this machine, by this caller's word.
+/// Returns the local user that the caller asserts, if the caller may impersonate users.
 pub(super) fn vouched(uid: u32, says: &Caller, admin_group: &str) -> Result<Caller, String> {
     if says.admin && says.is_trusted() {
         return Ok(Caller::known(uid, None, admin_group));

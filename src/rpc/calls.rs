@@ -1,5 +1,5 @@
-//! What is asked by name. A node that does not know the name says so, and everything else goes on: so a question that is new needs
-//! no release in which all nodes understand it first. Here the names become words that the compiler knows, and words the names.
+//! Named RPC calls. A node rejects an unknown name and carries on, so a new call does not have to
+//! wait until all nodes support it. This module maps between the names and typed calls.
 
 use std::net::SocketAddr;
 
@@ -17,27 +17,27 @@ use super::vocab::{AdminRequest, PeerRequest};
 use crate::process::secrets::Secret;
 use crate::{attributes, executor, fencer};
 
-/// Why a call is not answered.
+/// Error for a call that cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum Unread {
-    /// Nodes of a later release may ask more.
+    /// The name is unknown. The call may come from a newer release.
     #[error("nothing is called `{0}`")]
     Unknown(String),
-    /// The body is of another form than it has here.
+    /// The body does not match the expected type.
     #[error("the question can't be read: {0}")]
     Body(#[from] serde_json::Error),
 }
 
-/// What can be asked by name in such a request. Who asks and who answers go by the one type that belongs to the question.
+/// A named call carried in the request type `R`. Caller and handler share its response type.
 pub trait Question<R>: Sized {
-    /// What is answered. `()` where being taken is all there is to say.
+    /// The response type; `()` for a plain acknowledgement.
     type Answer: Serialize + DeserializeOwned;
 
-    /// The request that it travels in.
+    /// Wraps the call in a request.
     fn request(self) -> R;
 }
 
-/// Declares calls: what is asked, what is answered, under which name, and in which request it travels.
+/// Declares calls with their body type, response type, name and enclosing request type.
 macro_rules! calls {
     (
         $(#[$doc:meta])* $calls:ident in $request:ident,
@@ -50,7 +50,7 @@ macro_rules! calls {
         }
 
         impl $calls {
-            /// What is asked under this name.
+            /// Decodes the call with this name.
             pub fn read(name: &str, body: Value) -> Result<Self, Unread> {
                 $(if name == $name {
                     return Ok(Self::$call(serde_json::from_value(body)?));
@@ -80,73 +80,73 @@ macro_rules! calls {
 }
 
 calls! {
-    /// What one daemon asks another by name.
+    /// Named calls between daemons.
     PeerCall in PeerRequest,
-    /// Attribute managers among themselves.
+    /// A message between attribute managers.
     Attributes(attributes::Message) -> () = attributes::NAME,
-    /// What it tells of itself.
+    /// Requests the node's health report.
     Checkup(CheckupRequest) -> NodeReport = CHECKUP,
-    /// What agents of these resources printed before they failed.
+    /// Requests the output of these resources' failed agents.
     Said(Vec<String>) -> Vec<executor::Words> = executor::SAID,
-    /// What it adds to a report.
+    /// Requests the node's part of a report.
     Part(PartAsk) -> PartAnswer = PART,
-    /// Secrets of resources, kept there or asked for. What is there to tell is none but for `SecretAsk::Newer`.
+    /// Stores or requests resource secrets. The response is empty except for `SecretAsk::Newer`.
     Secrets(SecretAsk) -> Vec<Secret> = SECRETS,
     /// Keys and certificates.
     Certificates(CertificateQuestion) -> String = "certificates",
-    /// Whether it can listen at these addresses, and will.
+    /// Asks the node to verify these addresses and listen on them.
     Addresses(Vec<SocketAddr>) -> () = "addresses",
-    /// The login note that has this digest is used: who may come in with it.
+    /// Redeems the login code with this digest and returns its user.
     Note(NoteAsk) -> Taken = "guests-note",
-    /// What it decided on as the coordinator.
+    /// Requests the scheduler inputs that the node saved as DC.
     Inputs(InputsAsk) -> InputsTold = INPUTS,
 }
 
 calls! {
-    /// What a tool asks the daemon of its node by name.
+    /// Named calls from a tool to the local daemon.
     AdminCall in AdminRequest,
     /// Transient attributes.
     Attributes(attributes::Request) -> attributes::Answer = attributes::NAME,
-    /// What all nodes tell of themselves.
+    /// Requests the health reports of all nodes.
     Checkup(CheckupRequest) -> Vec<NodeReport> = CHECKUP,
-    /// What agents of these resources printed on any node before they failed.
+    /// Requests the output of these resources' failed agents from all nodes.
     Said(Vec<String>) -> Vec<executor::Words> = executor::SAID,
-    /// What a node adds to a report.
+    /// Requests one node's part of a report.
     Part(PartRequest) -> PartAnswer = PART,
-    /// Secrets of resources, for all members.
+    /// Manages resource secrets on all members.
     Secrets(SecretAsk) -> Vec<SecretTold> = SECRETS,
-    /// What the fencer of the node knows and can do.
+    /// A query or command for the node's fencer.
     Fencer(fencer::Question) -> fencer::Reply = fencer::NAME,
-    /// What the node counts and measures.
+    /// Requests the node's metrics.
     Metrics(()) -> Measured = METRICS,
-    /// Who comes over the network: what lets them in, and who they are.
+    /// Issues and verifies credentials of web clients.
     Guests(GuestAsk) -> GuestTold = GUESTS,
-    /// What coordinators decided on, from one node or all.
+    /// Requests saved scheduler inputs from one node or all.
     Inputs(InputsRequest) -> Vec<NodeInputs> = INPUTS,
 }
 
-/// A login note that may have been made at the member that is asked.
+/// Request to redeem a login code that the receiving member may have issued.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NoteAsk {
-    /// Made of its code.
+    /// The digest of the code.
     pub digest: String,
 }
 
-/// What nodes ask each other about keys.
+/// Key and certificate requests between nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CertificateQuestion {
-    /// Sign this request, for the node that asks, as this generation, with the key of this authority.
+    /// Requests a certificate for the calling node, with this generation, from this CA.
     Sign {
-        /// In base64.
+        /// The signing request, in base64.
         request: String,
-        /// Which certificate of the node it will be.
+        /// The generation of the new certificate.
         generation: u64,
-        /// By its fingerprint.
+        /// The fingerprint of the CA.
         authority: String,
     },
-    /// The key of this authority.
+    /// Requests the key of this CA.
     Key(String),
-    /// Get a new certificate.
+    /// Tells the node to renew its certificate.
     Renew,
 }
 
@@ -155,7 +155,7 @@ mod tests {
     use super::super::secrets::KnownSecret;
     use super::*;
 
-    /// How a call between nodes travels. Nodes of other releases read it: none of these forms may ever change.
+    /// The wire format of each call between nodes. Other releases read it, so it must never change.
     fn between_nodes(call: &PeerCall) -> &'static str {
         match call {
             PeerCall::Attributes(_) => {
@@ -194,7 +194,7 @@ mod tests {
         }
     }
 
-    /// The same for what tools ask: they may be of the release before an upgrade.
+    /// The wire format of each call from tools, which may be from the previous release.
     fn from_tools(call: &AdminCall) -> &'static str {
         match call {
             AdminCall::Attributes(_) => {
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_between_nodes_travel_as_they_always_did() {
+    fn peer_call_wire_format_is_stable() {
         let calls = [
             PeerCall::Attributes(attributes::Message::default()),
             PeerCall::Checkup(CheckupRequest {
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_of_tools_travel_as_they_always_did() {
+    fn admin_call_wire_format_is_stable() {
         let calls = [
             AdminCall::Attributes(attributes::Request::Query {
                 name: "a".into(),
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_later_release_asks_is_refused_by_its_name() {
+    fn unknown_call_is_rejected_by_name() {
         let unread = PeerCall::read("weather", Value::Null).expect_err("unknown");
         assert_eq!(unread.to_string(), "nothing is called `weather`");
         let unread = PeerCall::read(CHECKUP, Value::Null).expect_err("it has a body");

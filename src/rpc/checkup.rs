@@ -1,4 +1,4 @@
-//! What each node tells of itself when somebody looks for what may bite later.
+//! Per-node health reports for diagnostics.
 
 use std::collections::BTreeMap;
 
@@ -6,65 +6,68 @@ use serde::{Deserialize, Serialize};
 
 use super::PathStatus;
 
-/// The name of the request, between nodes and from tools.
+/// The call name, for both peers and tools.
 pub const CHECKUP: &str = "checkup";
 
-/// A write to a disk that has not ended after so many milliseconds: the disk hangs.
+/// Duration of a disk write, in milliseconds, after which the disk is considered hung.
 pub const DISK_HANGS_MS: u64 = 1_000;
 
-/// With less than so many mebibytes left, the next snapshot may not fit: a daemon that can't write its log ends.
+/// Free space in MiB below which the next snapshot may not fit. A daemon that cannot write its log
+/// exits.
 pub const DISK_FULL_MIB: u64 = 64;
 
-/// What is asked.
+/// A request for a health report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckupRequest {
-    /// Agents, as `class:provider:type`.
+    /// Agents to check, as `class:provider:type`.
     pub agents: Vec<String>,
-    /// Names that should mean an address.
+    /// Host names to resolve.
     pub names: Vec<String>,
-    /// The digest of the CIB, which takes a moment where that is large.
+    /// Whether to compute the CIB digest, which is slow for a large CIB.
     #[serde(default)]
     pub cib: bool,
 }
 
-/// What one node says.
+/// One node's health report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeReport {
-    /// Its name.
+    /// The node name.
     pub name: String,
-    /// Why it says nothing; then the rest is empty.
+    /// Why the node did not respond. If set, the other fields are empty.
     pub silent: Option<String>,
-    /// Milliseconds since 1970 by its clock.
+    /// The node's clock, in Unix milliseconds.
     pub time_ms: i64,
-    /// How much its clock is ahead of the one of the node that asked, in milliseconds.
+    /// Offset of the node's clock from the requesting node's, in milliseconds. Positive means
+    /// ahead.
     pub ahead_ms: i64,
-    /// The question and its answer took so long.
+    /// Round-trip time of the request.
     pub round_trip_ms: u64,
-    /// Version of the program.
+    /// The software version.
     pub version: String,
-    /// Digest of each agent that is installed there; none for those that are not.
+    /// Digest of each requested agent; `None` if it is not installed.
     pub agents: BTreeMap<String, Option<String>>,
-    /// Names that mean nothing there.
+    /// Host names that the node could not resolve.
     pub unresolved: Vec<String>,
     /// Interface and MTU for each address that it listens on.
     pub mtus: BTreeMap<String, (String, u64)>,
-    /// Seconds since 1970 when its certificate ends.
+    /// Expiry of the node's certificate, in Unix seconds.
     pub certificate_until_s: Option<i64>,
-    /// Its paths to the other nodes.
+    /// The node's network paths to its peers.
     pub paths: Vec<PathStatus>,
-    /// A guard watches its daemon.
+    /// Whether a guard monitors the daemon.
     pub guard: bool,
-    /// For so many milliseconds a write to its disk has not ended.
+    /// Duration of the current disk write, in milliseconds.
     pub disk_busy_ms: u64,
-    /// Mebibytes that are free where it keeps its log; none if it did not say.
+    /// Free space for the log in MiB; `None` if not reported.
     pub disk_free_mib: Option<u64>,
-    /// What it does again and again as the coordinator, and nothing comes of it.
+    /// Actions that the node, as DC, keeps repeating without effect.
     pub in_vain: Vec<String>,
-    /// The number of the newest write that it has applied, and the digest of the CIB that it has since.
+    /// The last applied log index and the digest of the resulting CIB.
     pub cib: Option<(u64, String)>,
-    /// Why it does not obey its slot on the shared disks that its configuration names; none if it does, or names none.
+    /// Why the node is not watching its slot on the configured SBD disks; `None` if it is, or has
+    /// none.
     pub disks_unread: Option<String>,
-    /// Its configuration names no shared disks, and that of Debian's `sbd` does: what to write.
+    /// Suggested setting if Debian's `sbd` has disks configured but the node does not.
     pub sbd_defaults: Option<String>,
 }

@@ -1,9 +1,11 @@
-//! The short form of a join token: an address and a code that a person reads on one screen and types at another.
+//! Short join tokens: an address and a code that an operator can read and type.
 //!
-//! A code has 80 random bits. The token's secret is made from it, slowly, so the cluster keeps such a token as it keeps all.
-//! A machine that has only the code asks the member at the address for the rest of the token. Both know the secret's hash, and
-//! neither says it: the machine proves it in its question, so that a member tells a stranger nothing that could be tried
-//! out elsewhere; the member proves it over its whole answer, so that nobody on the way can put another authority into it.
+//! A code has 80 random bits. The token's secret is derived from it with a slow KDF, so the cluster
+//! stores it like any other token. A joining node that has only the code requests the rest of the
+//! token from the member at the address. Both know the secret's hash, and neither sends it. The
+//! joining node authenticates its request with it, so a member gives an unauthenticated peer
+//! nothing to attack offline. The member authenticates its entire response, so a man in the middle
+//! cannot substitute another CA.
 
 use std::net::SocketAddr;
 use std::str::FromStr;
@@ -20,18 +22,18 @@ use crate::clock::{self, Mono};
 use crate::raft::State;
 use crate::terms::CrmExit;
 
-/// Digits and letters but for I, L, O and U, which people take for others.
+/// Digits and letters, except the easily confused I, L, O and U.
 const LETTERS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
-/// Five bits each.
+/// Code length in characters of five bits each.
 const LENGTH: usize = 16;
-/// So much work it is to try one code.
+/// PBKDF2 iterations per code.
 const ROUNDS: std::num::NonZeroU32 = std::num::NonZeroU32::new(100_000).expect("not zero");
 
-/// So many wrong codes are heard within [`WHILE_MS`]. The long form works all the same.
+/// Maximum number of wrong codes within [`WHILE_MS`]. Long tokens are not affected by the limit.
 const TRIES: usize = 10;
 const WHILE_MS: u64 = 60_000;
 
-/// What is typed.
+/// The code that the operator types.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Code(String);
 
@@ -45,7 +47,7 @@ impl Code {
         Self(letters.collect())
     }
 
-    /// The secret that it stands for. Takes some 30 ms.
+    /// Derives the token secret. Takes about 30 ms.
     pub(super) fn secret(&self) -> String {
         let mut key = [0; 32];
         let algorithm = ring::pbkdf2::PBKDF2_HMAC_SHA256;
@@ -91,7 +93,7 @@ impl std::fmt::Display for Code {
     }
 }
 
-/// Where to ask, and the code: `192.0.2.11/K7QP-2M9X-4DTW-8HRC`.
+/// A member's address and a code: `192.0.2.11/K7QP-2M9X-4DTW-8HRC`.
 pub struct ShortToken {
     pub(super) address: SocketAddr,
     pub(super) code: Code,
@@ -121,34 +123,34 @@ impl FromStr for ShortToken {
     }
 }
 
-/// The question for the rest of a token.
+/// The request for the rest of a token.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Ask {
-    /// Drawn for this question.
+    /// Random, and unique to this request.
     nonce: Uuid,
     proof: String,
 }
 
-/// The answer.
+/// The response with the rest of a token.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Told {
-    /// A [`Rest`], as the bytes that are proven.
+    /// A serialized [`Rest`], exactly as covered by the proof.
     rest: String,
     proof: String,
 }
 
-/// What a token says besides its secret.
+/// A token without its secret.
 #[derive(Serialize, Deserialize)]
 struct Rest {
     token: Token,
     now_s: i64,
 }
 
-/// What came of asking.
+/// A full token resolved from a short one.
 pub struct Whole {
     /// The token.
     pub token: Token,
-    /// The cluster's clock, in seconds since 1970.
+    /// The cluster's clock, in Unix seconds.
     pub now_s: i64,
 }
 
@@ -162,7 +164,7 @@ fn prove(hash: &str, who: &str, nonce: Uuid, text: &str) -> hmac::Tag {
 
 fn is_proven(proof: &str, wanted: &hmac::Tag) -> bool {
     let said = tls::fingerprint(proof.as_bytes());
-    // Digests of both are compared, so that the time it takes says nothing.
+    // Compare digests to avoid a timing side channel.
     said == tls::fingerprint(hex(wanted).as_bytes())
 }
 
@@ -173,12 +175,12 @@ fn hex(tag: &hmac::Tag) -> String {
         .collect()
 }
 
-/// Who tried codes lately, at one member.
+/// Times of recent wrong codes on this member, for rate limiting.
 #[derive(Default)]
 pub(super) struct Tries(Mutex<Vec<Mono>>);
 
 impl Tries {
-    /// The rest of the token that is asked for.
+    /// Verifies the request and returns the rest of the token.
     pub(super) fn tell(&self, state: &State, ca: &str, ask: &Ask) -> Result<Told, Error> {
         let now = Mono::now();
         let mut wrong = self
@@ -212,10 +214,11 @@ impl Tries {
 }
 
 impl ShortToken {
-    /// Asks the member at the address for the rest of the token.
+    /// Fetches the rest of the token from the member at the address.
     ///
     /// # Errors
-    /// Says that nobody answers there, that the code is wrong, or that somebody answers who does not know it.
+    /// Fails if the member is unreachable, the code is wrong, or the responder cannot prove that it
+    /// knows the code.
     pub async fn whole(&self) -> Result<Whole, Error> {
         let secret = self.code.secret();
         let hash = Token::hash(&secret);
@@ -224,7 +227,7 @@ impl ShortToken {
             nonce,
             proof: hex(&prove(&hash, ASKS, nonce, "")),
         };
-        // Any certificate will do: what is said is proven by the code, and no secret is among it.
+        // Accept any certificate: the code authenticates the exchange, which contains no secrets.
         let channel = path::stranger(self.address, tls::any_node(Uuid::nil()), tls::anyone()?);
         let answer = PeerClient::new(channel).join(convert::frame(&ask)).await;
         let answer = answer.map_err(|e| Error::Unreachable {
@@ -261,7 +264,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_is_read_as_people_type_it() {
+    fn code_parsing_tolerates_case_spaces_and_lookalikes() {
         let code = Code::draw();
         assert_eq!(code.to_string().len(), 19);
         let typed = code.to_string().to_lowercase().replace('-', " ");
@@ -285,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_port_need_not_be_typed() {
+    fn default_port_is_optional() {
         for (written, address) in [
             ("192.0.2.11/K7QP-2M9X-4DTW-8HRC", "192.0.2.11:5405"),
             ("192.0.2.11:7/K7QP-2M9X-4DTW-8HRC", "192.0.2.11:7"),

@@ -1,5 +1,5 @@
-//! What every daemon answers in the same way: reading and writing the CIB, members, tokens, history. The
-//! daemon asks here first and answers the rest itself.
+//! Admin requests that all daemons handle identically: CIB reads and writes, membership, tokens and
+//! history. The daemon tries this handler first and handles the remaining requests itself.
 
 use std::sync::Arc;
 
@@ -19,24 +19,24 @@ use crate::raft::{
 use crate::terms::{CrmExit, NodeId, NodeName};
 use crate::xml::{Element, write::compact};
 
-/// The longest time for which a token can be used.
+/// Maximum lifetime of a join token, in seconds.
 const TOKEN_S: u64 = 30 * 86_400;
 
-/// What is needed to answer.
+/// The handler for common admin requests.
 #[derive(Clone)]
 pub struct Common {
     /// The replicated state.
     pub raft: Raft,
-    /// Lines to the others.
+    /// Connections to the peers.
     pub peers: Peers,
-    /// This node.
+    /// This node's configuration.
     pub config: Arc<NodeConfig>,
-    /// What it proves itself with.
+    /// This node's keys and certificates.
     pub keys: Keyring,
 }
 
 impl Common {
-    /// For a daemon with these parts.
+    /// Creates the handler.
     pub fn new(raft: Raft, peers: Peers, config: Arc<NodeConfig>, keys: Keyring) -> Self {
         Self {
             raft,
@@ -46,14 +46,14 @@ impl Common {
         }
     }
 
-    /// SHA-256 of the certificate of the authority whose signature counts, as it stands in tokens.
+    /// Returns the SHA-256 of the signing CA's certificate, as embedded in tokens.
     pub fn ca_fingerprint(&self) -> String {
         let state = self.raft.local();
         let signing = state.signing().map(|it| it.fingerprint.clone());
         signing.or_else(|| self.keys.issuer()).unwrap_or_default()
     }
 
-    /// The answer; none for requests that only the daemon can answer.
+    /// Handles a request. Returns `None` for requests that the daemon must handle itself.
     pub async fn answer(
         &self,
         caller: &Caller,
@@ -132,7 +132,8 @@ impl Common {
         Some(answer.unwrap_or_else(|e| AdminAnswer::failed(e.exit(), e.to_string())))
     }
 
-    /// A token as it is handed over: whole, or as a code for which this node, or else one that can, has the rest.
+    /// Formats a token in long form, or as a short token with the address of this node or of
+    /// another that can resolve it.
     fn written(&self, token: &Token, code: Option<Code>) -> String {
         let own = self.config.addresses.first();
         let own = own.filter(|own| token.addresses.contains(own));
@@ -180,10 +181,11 @@ impl Common {
         Ok(told(cib::query(&state.cib, &command)))
     }
 
-    /// A change by a user whom ACLs hold gets to the log only if it is one.
+    /// Writes to the CIB. A write by an ACL-restricted user reaches the log only if it changes
+    /// something.
     async fn write(&self, grant: Grant, write: ClientWrite) -> Result<AdminAnswer, Error> {
         if let (Grant::Acl, Body::Cib(command)) = (grant, &write.body) {
-            // Not this node's own copy: what it lacks may be what the user changed a moment ago.
+            // Use a linearizable read: the local copy may lack the user's latest change.
             let state = self.state(false).await?;
             let outcome = match cib::is_change(&state.cib, command) {
                 Ok(true) => None,
@@ -198,13 +200,13 @@ impl Common {
         Ok(AdminAnswer::Written(self.raft.write(write).await?))
     }
 
-    /// What would happen; answered with the CIB that would result.
+    /// Returns the CIB that the command would produce.
     async fn dry_run(&self, command: &cib::Command) -> Result<AdminAnswer, Error> {
         let state = self.state(false).await?;
         Ok(told(cib::preview(&state.cib, command)))
     }
 
-    /// The cluster as this node sees it.
+    /// Returns the cluster status as seen by this node.
     pub fn status(&self) -> ClusterStatus {
         let state = self.raft.local();
         let leadership = *self.raft.leadership().borrow();
@@ -289,7 +291,7 @@ impl Common {
         Ok(AdminAnswer::History(vec![entry.as_ref().clone()]))
     }
 
-    /// The newest change about each of these objects, where one is remembered.
+    /// Returns the latest history entry, if any, for each of these objects.
     fn about(&self, ids: &[String]) -> AdminAnswer {
         let state = self.raft.local();
         let found = ids.iter().filter_map(|id| state.history.newest_about(id));
@@ -304,7 +306,7 @@ impl Common {
         AdminAnswer::History(entries)
     }
 
-    /// The change that waits to be confirmed stays, or is taken back now.
+    /// Confirms or rolls back the unconfirmed change.
     async fn end_trial(
         &self,
         caller: &Caller,
@@ -390,7 +392,7 @@ fn certificates(state: &State) -> Vec<CertificateNote> {
     state.credentials.iter().map(note).collect()
 }
 
-/// A member by name or id.
+/// Finds a member by name or id.
 fn find(state: &State, node: &str) -> Result<NodeId, Error> {
     let by_id = || {
         node.parse()
@@ -407,10 +409,10 @@ fn find(state: &State, node: &str) -> Result<NodeId, Error> {
     })
 }
 
-/// Hands out a token. Its secret is known to nobody but the one who gets it.
+/// Issues a join token. Only the recipient knows its secret.
 ///
 /// # Errors
-/// Fails when it cannot be written down.
+/// Fails if the token cannot be committed.
 pub async fn make_token(
     raft: &Raft,
     ca_fingerprint: &str,
@@ -420,7 +422,7 @@ pub async fn make_token(
     token_with(raft, ca_fingerprint, whom, valid_s, Token::draw_secret()).await
 }
 
-/// Hands out a token with this secret.
+/// Issues a join token with this secret.
 async fn token_with(
     raft: &Raft,
     ca_fingerprint: &str,

@@ -1,4 +1,4 @@
-//! Typed requests to frames and back.
+//! Conversion between typed messages and frames.
 
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
@@ -6,7 +6,7 @@ use tonic::Status;
 
 use super::wire::Frame;
 
-/// A typed message as a frame.
+/// Encodes a typed message as a frame.
 pub(super) fn frame(message: &impl Serialize) -> Frame {
     Frame {
         body: serde_json::to_vec(message).expect("our own types have no map with odd keys"),
@@ -22,7 +22,7 @@ pub(super) fn raw(data: Vec<u8>) -> Frame {
     }
 }
 
-/// The typed message in a frame.
+/// Decodes the typed message in a frame.
 pub(super) fn message<T: DeserializeOwned>(frame: &Frame) -> Result<T, Status> {
     serde_json::from_slice(&frame.body).map_err(|e| {
         Status::invalid_argument(format!(

@@ -1,6 +1,6 @@
-//! How a machine becomes a remote node: it shows a token that was made for that name, and gets a certificate which says the
-//! name and nothing else. It has no id, no log and no authority's key; it is told what to do by whoever shows it the
-//! certificate of a member.
+//! Enrollment of remote nodes. A machine presents a token issued for its name and receives a
+//! certificate that contains only that name. It has no node id, Raft log or CA key, and accepts
+//! commands from any peer with a member certificate.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ use crate::clock;
 use crate::raft::{ClusterChange, Level, Raft, State};
 use crate::terms::{CrmExit, NodeName};
 
-/// How a remote node is configured: written by `systole remote join`; the last part may be edited.
+/// A remote node's configuration, written by `systole remote join`. The last field may be edited.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RemoteConfig {
     /// Name of the cluster.
@@ -24,7 +24,7 @@ pub struct RemoteConfig {
     pub cluster: Uuid,
     /// Name of this remote node.
     pub name: NodeName,
-    /// Users of this group may do everything.
+    /// Members of this group have full access.
     pub admin_group: String,
 }
 
@@ -33,15 +33,15 @@ impl RemoteConfig {
         paths.data.join("remote.toml")
     }
 
-    /// Whether this machine is a remote node by now.
+    /// Whether this machine is enrolled as a remote node.
     pub fn is_there(paths: &Paths) -> bool {
         Self::path(paths).exists()
     }
 
-    /// Reads it.
+    /// Loads the configuration.
     ///
     /// # Errors
-    /// Says that this machine is no remote node, or names file and line.
+    /// Fails if this machine is not a remote node, or the file is invalid.
     pub fn load(paths: &Paths) -> Result<Self, Error> {
         let path = Self::path(paths);
         if !path.exists() {
@@ -63,7 +63,7 @@ impl RemoteConfig {
     }
 }
 
-/// What a machine with a token for a remote node is told.
+/// The response to a successful enrollment.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Enrolled {
     pub(super) name: NodeName,
@@ -75,7 +75,8 @@ pub(super) struct Enrolled {
 }
 
 impl Enrolled {
-    /// Writes down who this machine is from now on. The configuration last: with it, it is a remote node.
+    /// Stores the remote node's identity. The configuration is written last, because it marks the
+    /// machine as enrolled.
     pub(super) fn settle(
         self,
         paths: &Paths,
@@ -109,7 +110,7 @@ impl Doorkeeper {
     ) -> Result<Enrolled, Error> {
         let request = decode(request)?;
         let key = authority::key_of(&request)?;
-        // Before the token is used up.
+        // Check that this member can sign before consuming the token.
         self.authority(&raft.local())?;
         let hash = Token::hash(secret);
         let change = ClusterChange::Enrol {
@@ -141,7 +142,7 @@ impl Doorkeeper {
     }
 }
 
-/// A remote node and a member of one name could not be told apart.
+/// Rejects a remote node name that a member already uses.
 pub(super) fn check_free(state: &State, name: &NodeName) -> Result<(), Error> {
     match state.member_named(name.as_str()) {
         None => Ok(()),
@@ -169,11 +170,11 @@ pub(super) fn refuse_remote(paths: &Paths) -> Result<(), Error> {
     })
 }
 
-/// Makes this machine the remote node that the token is for. The daemon is started afterwards. May be repeated after a
-/// failure.
+/// Enrolls this machine as the remote node that the token names. Runs before the daemon is started,
+/// and can be retried after a failure.
 ///
 /// # Errors
-/// Says what is wrong with the token, or why the cluster refused.
+/// Fails if the token is invalid or the cluster rejects the request.
 pub async fn enrol(paths: &Paths, token: &Token) -> Result<RemoteConfig, Error> {
     use base64::Engine as _;
     join::refuse_member(paths)?;
@@ -185,7 +186,7 @@ pub async fn enrol(paths: &Paths, token: &Token) -> Result<RemoteConfig, Error> 
     write(&key_path, &key.key_pem)?;
     let request = JoinRequest {
         secret: token.secret.clone(),
-        // The token says which.
+        // A placeholder; the token determines the name.
         name: NodeName::from("remote"),
         addresses: Vec::new(),
         request: base64::engine::general_purpose::STANDARD.encode(&key.request),
@@ -202,7 +203,7 @@ pub async fn enrol(paths: &Paths, token: &Token) -> Result<RemoteConfig, Error> 
         ));
     }
     let config = enrolled.settle(paths, token.cluster, &key)?;
-    // What counts is in `remote.pem` now; left over it would only be one more secret.
+    // The key is now in `remote.pem`. Remove the redundant copy of the secret.
     if let Err(e) = std::fs::remove_file(&key_path) {
         return Err(super::node::disk("remove", &key_path, &e));
     }

@@ -1,5 +1,5 @@
-//! How a path to another node stands: one of its addresses, as seen from here. Pure: the shell in `path.rs` asks over
-//! the path and says what came of it.
+//! Health of a network path, that is, one address of a peer as seen from this node. Pure: the
+//! driver in `path.rs` probes the path and reports the results.
 //!
 //! ```text
 //!               an answer                   an answer is late
@@ -10,39 +10,39 @@
 //!                        two answers in a row
 //! ```
 //!
-//! A path in doubt is still there for status, but whoever has another one uses that. One that was down has to answer
-//! twice, so that a cable with a bad contact does not draw everything to itself again and again.
+//! A path in doubt is still shown as up, but other paths are preferred. A path that was down must
+//! respond twice, so that a flapping link does not keep attracting traffic.
 
 use std::time::Duration;
 
 use crate::clock::Mono;
 
-/// Answers in a row after which a path that was down is used again.
+/// Number of consecutive responses before a path that was down is used again.
 const STEADY: u32 = 2;
 
-/// What is known.
+/// The state of a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Standing {
-    /// It answers.
+    /// The path responds.
     Up,
-    /// It was not used yet.
+    /// The path has not been used yet.
     Unknown,
-    /// It answered before, and is late now.
+    /// The path was up, but a response is overdue.
     Doubted,
-    /// It does not answer.
+    /// The path does not respond.
     Down,
 }
 
-/// Worth a line in the log.
+/// A state change that should be logged.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Turn {
-    /// It answers, for the first time or after so many milliseconds.
+    /// The path came up, for the first time or after this many milliseconds of downtime.
     Up(Option<u64>),
-    /// It answers no more.
+    /// The path went down.
     Down,
 }
 
-/// One path.
+/// The health of one path.
 #[derive(Debug)]
 pub(super) struct Health {
     standing: Standing,
@@ -53,7 +53,7 @@ pub(super) struct Health {
 }
 
 impl Health {
-    /// A path that was not used yet.
+    /// Creates the state of an unused path.
     pub(super) fn new(now: Mono) -> Self {
         Self {
             standing: Standing::Unknown,
@@ -64,7 +64,8 @@ impl Health {
         }
     }
 
-    /// Something came back over it; `after` is how long a question took that costs the other end nothing.
+    /// Records a response. `after` is the round-trip time, if the request needed no work from the
+    /// peer.
     pub(super) fn answered(&mut self, now: Mono, after: Option<Duration>) -> Option<Turn> {
         if let Some(after) = after {
             let before = self.round_trip.unwrap_or(after);
@@ -91,14 +92,14 @@ impl Health {
         }
     }
 
-    /// An answer is late.
+    /// Records that a response is overdue.
     pub(super) fn doubt(&mut self) {
         if self.standing == Standing::Up {
             self.standing = Standing::Doubted;
         }
     }
 
-    /// It does not answer, or says that it will not.
+    /// Records a timeout or an error.
     pub(super) fn failed(&mut self, now: Mono, why: &str) -> Option<Turn> {
         self.answers = 0;
         self.error = Some(why.to_owned());
@@ -114,22 +115,22 @@ impl Health {
         self.since = now;
     }
 
-    /// How it stands; the smaller, the better.
+    /// Returns the state. Better states compare as smaller.
     pub(super) fn standing(&self) -> Standing {
         self.standing
     }
 
-    /// For how long it has been up or down, in milliseconds.
+    /// Returns how long the path has been up or down, in milliseconds.
     pub(super) fn for_ms(&self, now: Mono) -> u64 {
         now.since(self.since)
     }
 
-    /// How long a question and its answer take, of late.
+    /// Returns the smoothed round-trip time.
     pub(super) fn round_trip(&self) -> Option<Duration> {
         self.round_trip
     }
 
-    /// What was wrong last; none while it is up.
+    /// Returns the last error; `None` while the path is up.
     pub(super) fn error(&self) -> Option<&str> {
         self.error.as_deref()
     }
@@ -142,7 +143,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     #[test]
-    fn a_path_that_was_down_has_to_answer_twice() {
+    fn down_path_needs_two_responses_to_recover() {
         let mut health = Health::new(Mono(0));
         assert_eq!(health.standing(), Standing::Unknown);
         assert_eq!(health.answered(Mono(5), Some(MS)), Some(Turn::Up(None)));
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn doubt_prefers_others_and_tells_nobody() {
+    fn late_response_lowers_preference_without_logging() {
         let mut health = Health::new(Mono(0));
         health.doubt();
         assert_eq!(health.standing(), Standing::Unknown, "nothing to doubt yet");
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn the_round_trip_follows_slowly() {
+    fn round_trip_time_is_smoothed() {
         let mut health = Health::new(Mono(0));
         health.answered(Mono(1), Some(MS * 8));
         health.answered(Mono(2), Some(MS * 16));

@@ -1,69 +1,69 @@
-//! What coordinators decided on is kept by each node for itself, readable for nobody but its daemon. Others ask for it: first what
-//! there is, then for one of them in pieces, so that no message between nodes is long.
+//! Retrieval of saved scheduler inputs. Each node stores its own, readable only by its daemon.
+//! Clients list them and then read one in chunks, which keeps messages between nodes small.
 
 use serde::{Deserialize, Serialize};
 
-/// The name of the request, between nodes and from tools.
+/// The call name, for both peers and tools.
 pub const INPUTS: &str = "inputs";
 
-/// What a tool asks its daemon.
+/// A tool's request to its daemon.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InputsRequest {
-    /// The member that is asked; without one, all are.
+    /// The member to query; all members if `None`.
     pub node: Option<String>,
-    /// What it is asked.
+    /// The request to forward.
     pub ask: InputsAsk,
 }
 
-/// What a node is asked.
+/// A request to one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InputsAsk {
-    /// Which are there.
+    /// Lists the saved inputs.
     List {
-        /// So many of the newest.
+        /// Maximum number of most recent inputs.
         last: u64,
     },
-    /// The piece of one that begins there.
+    /// Reads a chunk of one input.
     Read {
-        /// As it was listed.
+        /// The name from the listing.
         name: String,
-        /// Bytes before the piece.
+        /// The byte offset of the chunk.
         offset: u64,
     },
 }
 
-/// What it answers.
+/// A node's response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InputsTold {
-    /// These are there, the oldest first.
+    /// The saved inputs, oldest first.
     Listed(Vec<KeptInput>),
-    /// A piece of the file (`.bz2`).
+    /// A chunk of the `.bz2` file.
     Piece {
-        /// In base64; empty at the end.
+        /// The data in base64; empty at the end of the file.
         bytes: String,
-        /// How long the whole is.
+        /// The total file size.
         of: u64,
     },
-    /// There is nothing to tell, and why.
+    /// The request failed for this reason.
     Failed(String),
 }
 
-/// One that is kept.
+/// A saved scheduler input.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptInput {
-    /// Such as `pe-input-7`.
+    /// The name, such as `pe-input-7`.
     pub name: String,
-    /// When it was written, in milliseconds since 1970.
+    /// When it was written, in Unix milliseconds.
     pub kept_ms: i64,
 }
 
-/// What came of a node.
+/// One node's result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInputs {
-    /// Its name.
+    /// The node name.
     pub node: String,
-    /// It is the one whose daemon was asked.
+    /// Whether this is the node that received the tool's request.
     pub own: bool,
-    /// What it says.
+    /// The node's response.
     pub told: InputsTold,
 }

@@ -1,4 +1,4 @@
-//! How a cluster begins, and how a node gets into it.
+//! Cluster bootstrap and node joining.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,20 +18,20 @@ use crate::clock;
 use crate::raft::{ClusterChange, Identity, Level, MemberRole, Outcome, Raft, State, Store};
 use crate::terms::{CrmExit, NodeId, NodeName};
 
-/// What `init` is told.
+/// Parameters of `init`.
 #[derive(Debug, Clone)]
 pub struct Founding {
     /// Name of the cluster.
     pub cluster_name: String,
     /// Name of this node.
     pub name: NodeName,
-    /// Where it listens for peers, and where the others find it.
+    /// Addresses on which this node listens for peers, and which it advertises to them.
     pub addresses: Vec<SocketAddr>,
-    /// Where it listens for leases; the next port if empty.
+    /// Listen addresses for lease traffic. If empty, the next port is used.
     pub lease_addresses: Vec<SocketAddr>,
 }
 
-/// What `join` is told.
+/// Parameters of `join`.
 #[derive(Debug, Clone)]
 pub struct Joining {
     /// The token.
@@ -44,10 +44,10 @@ pub struct Joining {
     pub lease_addresses: Vec<SocketAddr>,
 }
 
-/// Makes a new cluster of one node in this data directory. The daemon is started afterwards.
+/// Bootstraps a one-node cluster in this data directory. Runs before the daemon is started.
 ///
 /// # Errors
-/// Fails when the node is a member already, or names what cannot be written.
+/// Fails if the node is already a member, or a file cannot be written.
 pub fn init(paths: &Paths, founding: Founding) -> Result<NodeConfig, Error> {
     refuse_member(paths)?;
     check_name(&founding.name)?;
@@ -87,11 +87,12 @@ pub fn init(paths: &Paths, founding: Founding) -> Result<NodeConfig, Error> {
     Ok(config)
 }
 
-/// Certificates, store, and last of all the configuration: with it, the node belongs to the cluster.
+/// Writes the certificates, the store and finally the configuration, which marks the node as a
+/// member.
 fn finish(paths: &Paths, config: &NodeConfig, ca: &str, own: &[u8]) -> Result<(), Error> {
     write(&paths.data.join("ca.pem"), ca)?;
     write(&paths.data.join("node.pem"), &tls::to_pem(own))?;
-    // Left over from an attempt that did not get as far as the configuration.
+    // Remove leftovers of an attempt that failed before writing the configuration.
     for name in ["raft.redb", "raft.tail"] {
         let path = paths.data.join(name);
         match std::fs::remove_file(&path) {
@@ -106,10 +107,10 @@ fn finish(paths: &Paths, config: &NodeConfig, ca: &str, own: &[u8]) -> Result<()
     config.save(paths)
 }
 
-/// Refuses a machine that is a member already.
+/// Checks that this machine is not already a member.
 ///
 /// # Errors
-/// Says of which cluster.
+/// Names the cluster that it belongs to.
 pub fn refuse_member(paths: &Paths) -> Result<(), Error> {
     if !paths.config().exists() {
         return Ok(());
@@ -122,7 +123,7 @@ pub fn refuse_member(paths: &Paths) -> Result<(), Error> {
     })
 }
 
-/// Names end up in paths, attributes and environments.
+/// Validates a node name. Names are used in paths, attributes and environment variables.
 pub(super) fn check_name(name: &NodeName) -> Result<(), Error> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let text = name.as_str();
@@ -141,7 +142,7 @@ pub(super) fn check_name(name: &NodeName) -> Result<(), Error> {
     })
 }
 
-/// What a node without certificate says.
+/// The request of a node that has no certificate yet.
 #[derive(Serialize, Deserialize)]
 pub(super) struct JoinRequest {
     pub(super) secret: String,
@@ -149,24 +150,24 @@ pub(super) struct JoinRequest {
     pub(super) addresses: Vec<SocketAddr>,
     /// Signing request, base64.
     pub(super) request: String,
-    /// It is no member, but the remote node that the token names.
+    /// Whether to enroll as the remote node that the token names, rather than as a member.
     #[serde(default)]
     pub(super) remote: bool,
-    /// The greatest level that its program speaks.
+    /// The highest cluster level that the node's software supports.
     #[serde(default)]
     pub(super) speaks: Level,
 }
 
-/// All that may be said without a certificate.
+/// The requests allowed without a certificate.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 pub(super) enum Wish {
-    /// The rest of a token, for its code.
+    /// Resolves a short token's code to the rest of the token.
     Rest(code::Ask),
     Join(JoinRequest),
 }
 
-/// What it is told.
+/// The response to an unauthenticated request.
 #[derive(Serialize, Deserialize)]
 pub(super) enum JoinAnswer {
     Welcome(Box<Welcome>),
@@ -184,14 +185,14 @@ pub(super) struct Welcome {
     ca: String,
     /// PEM.
     certificate: String,
-    /// PEM. Every member that runs resources may let others in: it could do anything else, too.
+    /// PEM. Every member that runs resources may admit nodes, because it is fully trusted anyway.
     ca_key: Option<String>,
     /// The timing profile of the admitting member. Older releases do not send it.
     #[serde(default)]
     profile: Profile,
 }
 
-/// Lets nodes in, on a member that has the authority's key.
+/// Admits joining nodes on a member that has the CA key.
 pub struct Doorkeeper {
     pub(super) paths: Paths,
     pub(super) cluster: Uuid,
@@ -201,10 +202,10 @@ pub struct Doorkeeper {
 }
 
 impl Doorkeeper {
-    /// None on a member without the key.
+    /// Returns `None` on a member without the CA key.
     ///
     /// # Errors
-    /// Names the file that cannot be read.
+    /// Fails if a file cannot be read.
     pub fn load(paths: &Paths, cluster: Uuid) -> Result<Option<Self>, Error> {
         let paths = paths.clone();
         let signs = !Authority::all(&paths.data)?.is_empty();
@@ -217,7 +218,7 @@ impl Doorkeeper {
         }))
     }
 
-    /// Whoever signs at present, and all that are to be trusted, that one first.
+    /// Returns the signing CA and the PEM of all trusted CAs, the signing one first.
     pub(super) fn authority(&self, state: &State) -> Result<(Authority, String), Error> {
         let wanted = state.signing();
         let all = Authority::all(&self.paths.data)?.into_iter();
@@ -250,7 +251,7 @@ impl Doorkeeper {
     }
 
     async fn tell(&self, raft: &Raft, ask: &code::Ask) -> Result<code::Told, Error> {
-        // This node's own copy may be behind.
+        // The local copy may be stale.
         let state = raft.barrier().await?;
         let (authority, _) = self.authority(&state)?;
         self.tries.tell(&state, &authority.fingerprint(), ask)
@@ -272,7 +273,7 @@ impl Doorkeeper {
         check_name(&wanted.name)?;
         let request = decode(&wanted.request)?;
         let key = authority::key_of(&request)?;
-        // Before the token is used up.
+        // Check that this member can sign before consuming the token.
         self.authority(&raft.local())?;
         let now_s = clock::wall_s();
         let join = |speaks| ClusterChange::Join {
@@ -283,13 +284,13 @@ impl Doorkeeper {
             key: key.clone(),
             speaks,
         };
-        // A level that older members do not know is not said to them.
+        // Cap the advertised level at the cluster's, because older members do not know higher ones.
         let to_say = || wanted.speaks.min(raft.local().level());
         let mut speaks = to_say();
         let id = loop {
             match propose(raft, join(speaks)).await? {
                 Outcome::Joined { id } => break id,
-                // The members have risen meanwhile, and can be told more.
+                // The cluster level rose in the meantime, so retry with the higher level.
                 _ if to_say() > speaks => speaks = to_say(),
                 other => {
                     return Err(Error::Refused {
@@ -325,11 +326,11 @@ impl Doorkeeper {
     }
 }
 
-/// Writes what somebody asked for who has shown nothing but a secret. What would be refused is not written: else whoever
-/// reaches the port could fill the log of all.
+/// Proposes a change for a client that has presented only a token secret. A change that would be
+/// rejected is not proposed; otherwise anyone who can reach the port could fill the Raft log.
 pub(super) async fn propose(raft: &Raft, change: ClusterChange) -> Result<Outcome, Error> {
     if raft.local().foresee(&change).message().is_some() {
-        // This node's own copy may be behind.
+        // The local copy may be stale.
         let outcome = raft.barrier().await?.foresee(&change);
         if outcome.message().is_some() {
             return Ok(outcome);
@@ -338,13 +339,13 @@ pub(super) async fn propose(raft: &Raft, change: ClusterChange) -> Result<Outcom
     Ok(raft.change(change).await?.outcome)
 }
 
-/// Until when a certificate that is made now is good; none for as good as ever.
+/// Returns the expiry of a certificate issued now; `None` for no expiry.
 pub fn good_until(cib: &Cib, now_s: i64) -> Option<i64> {
     let days = options::integer(cib, LIFETIME);
     (days > 0).then(|| now_s.saturating_add(days.saturating_mul(86_400)))
 }
 
-/// The option that says for how many days a certificate is good.
+/// The cluster option for certificate validity in days.
 pub const LIFETIME: &str = "certificate-days";
 
 pub(super) fn decode(base64: &str) -> Result<Vec<u8>, Error> {
@@ -354,11 +355,11 @@ pub(super) fn decode(base64: &str) -> Result<Vec<u8>, Error> {
         .map_err(|e| Error::Tls(format!("the signing request is garbled: {e}")))
 }
 
-/// Gets into the cluster that the token is from. The daemon is started afterwards. May be repeated after
+/// Joins the cluster that issued the token. Runs before the daemon is started. Can be retried after
 /// a failure: the same node gets the same id.
 ///
 /// # Errors
-/// Says what is wrong with the token, or why the cluster refused.
+/// Fails if the token is invalid or the cluster rejects the request.
 pub async fn join(paths: &Paths, joining: Joining) -> Result<NodeConfig, Error> {
     use base64::Engine as _;
     refuse_member(paths)?;
@@ -415,7 +416,7 @@ pub async fn join(paths: &Paths, joining: Joining) -> Result<NodeConfig, Error> 
     Ok(config)
 }
 
-/// Asks each member that the token names until one answers.
+/// Sends the request to each member in the token until one responds.
 pub(super) async fn knock(token: &Token, request: &JoinRequest) -> Result<JoinAnswer, Error> {
     let config = tls::pinned(token.ca_fingerprint.clone())?;
     let mut failed = Vec::new();
@@ -433,7 +434,8 @@ pub(super) async fn knock(token: &Token, request: &JoinRequest) -> Result<JoinAn
             Err(e) => failed.push(reason(*address, &e)),
         }
     }
-    // Which clock is right is for the cluster to say; it may be gone for as long as that.
+    // Only the cluster's clock decides expiry, so this is just a hint. The cluster may no longer
+    // exist.
     let late_s = clock::wall_s() - token.expires_s;
     if late_s >= 0 {
         failed.push(format!(

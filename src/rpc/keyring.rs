@@ -1,9 +1,9 @@
-//! What this node proves itself with, and whom it believes, as it is at the moment: both change while connections are open.
-//! Connections that are made ask here each time.
+//! This node's current credentials and trusted CAs. Both can change while connections are open, so
+//! each new connection reads them here.
 //!
-//! Each step leaves files that fit each other, because each is the replacement of one file: `node.pem` holds a key and its
-//! certificate, `ca.pem` all authorities that are trusted. (A node that never had a new certificate has its key in
-//! `node.key`, which counts only while `node.pem` holds none.)
+//! Every update replaces a single file, so the files are always consistent. `node.pem` holds the
+//! key and its certificate, and `ca.pem` all trusted CAs. (A node that has never renewed its
+//! certificate keeps its key in `node.key`, which is used only while `node.pem` has no key.)
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +20,7 @@ use super::tls::{self, Facts, crypto};
 use super::{Authority, Credentials, Error, Issue, NodeConfig, Paths, node};
 use crate::terms::NodeId;
 
-/// The keyring. Clones share everything.
+/// The keyring. Clones share their state.
 #[derive(Clone)]
 pub struct Keyring {
     inner: Arc<Inner>,
@@ -32,11 +32,11 @@ struct Inner {
     floors: Arc<Floors>,
 }
 
-/// Below which generation certificates of a node are refused.
+/// The minimum accepted certificate generation of each node.
 #[derive(Debug, Default)]
 pub(super) struct Floors {
     nodes: Mutex<BTreeMap<NodeId, u64>>,
-    /// Changes whenever anything does that was decided by.
+    /// Incremented whenever the minimum generations or the trusted CAs change.
     revision: AtomicU64,
 }
 
@@ -57,10 +57,10 @@ struct Current {
 }
 
 impl Keyring {
-    /// Reads the node's files.
+    /// Loads the node's key and certificate files.
     ///
     /// # Errors
-    /// Names the file that cannot be read, or does not fit the others.
+    /// Fails if a file is unreadable or inconsistent with the others.
     pub fn load(paths: &Paths, cluster: Uuid, node: NodeId) -> Result<Self, Error> {
         let floors = Arc::<Floors>::default();
         let credentials = Credentials::load(&paths.data, cluster, node)?;
@@ -79,7 +79,7 @@ impl Keyring {
         Arc::clone(&self.inner.current.lock().expect("no panic while held"))
     }
 
-    /// For connections that come in; with `strict`, of members alone.
+    /// Returns the TLS configuration for incoming connections. `strict` accepts only members.
     pub fn server(&self, strict: bool) -> Arc<ServerConfig> {
         let current = self.current();
         Arc::clone(if strict {
@@ -89,39 +89,41 @@ impl Keyring {
         })
     }
 
-    /// For connections to other nodes.
+    /// Returns the TLS configuration for connections to other nodes.
     pub fn client(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.current().client)
     }
 
-    /// Which cluster and node this is.
+    /// Returns the cluster UUID and node id.
     pub fn identity(&self) -> (Uuid, NodeId) {
         let current = self.current();
         (current.credentials.cluster, current.credentials.node)
     }
 
-    /// Greater whenever this node has another certificate: connections from before are to be made anew.
+    /// Returns a counter that increases with each new certificate of this node. Older connections
+    /// must then be re-established.
     pub fn round(&self) -> u64 {
         self.current().round
     }
 
-    /// Changes whenever [`Self::member_of`] may say something else than before.
+    /// Returns a counter that changes whenever the result of [`Self::member_of`] may have changed.
     pub fn revision(&self) -> u64 {
         self.inner.floors.revision.load(Ordering::Acquire)
     }
 
-    /// What this node's certificate says.
+    /// Returns the fields of this node's certificate.
     pub fn facts(&self) -> Facts {
         tls::facts(self.current().credentials.certificate()).unwrap_or_default()
     }
 
-    /// Who signed this node's certificate, if that one is still trusted.
+    /// Returns the fingerprint of the CA that signed this node's certificate, if it is still
+    /// trusted.
     pub fn issuer(&self) -> Option<String> {
         let current = self.current();
         current.credentials.issuer().map(|it| tls::fingerprint(it))
     }
 
-    /// The trusted authorities, by the SHA-256 of their certificates, as PEM.
+    /// Returns the trusted CA certificates as PEM, keyed by their SHA-256.
     pub fn trusted(&self) -> BTreeMap<String, String> {
         let current = self.current();
         let all = current.credentials.trusted().iter();
@@ -129,13 +131,14 @@ impl Keyring {
             .collect()
     }
 
-    /// The node that a certificate belongs to, which TLS has verified; none when that has a newer one.
+    /// Returns the node that a TLS-verified certificate belongs to, or `None` if the certificate is
+    /// superseded.
     pub fn member_of(&self, certificate: &[u8]) -> Option<NodeId> {
         let (node, generation) = self.shown(certificate).ok()?;
         (!self.is_replaced(node, generation)).then_some(node)
     }
 
-    /// The same, whether it is the newest or not, and which of the node's certificates it is.
+    /// Returns a certificate's node and generation, even if it is superseded.
     pub(super) fn shown(&self, certificate: &[u8]) -> std::io::Result<(NodeId, u64)> {
         let facts = tls::facts(certificate).unwrap_or_default();
         let node = facts.node;
@@ -143,14 +146,14 @@ impl Keyring {
         Ok((node, facts.generation))
     }
 
-    /// Whether a node with a certificate of this generation has a newer one.
+    /// Whether the node's certificate of this generation is superseded.
     pub(super) fn is_replaced(&self, node: NodeId, generation: u64) -> bool {
         let nodes = self.inner.floors.nodes.lock();
         let nodes = nodes.expect("no panic while held");
         nodes.get(&node).is_some_and(|floor| generation < *floor)
     }
 
-    /// From now on, older certificates of these nodes are refused.
+    /// Sets the minimum generations. Older certificates are rejected from now on.
     pub fn set_floors(&self, floors: BTreeMap<NodeId, u64>) {
         let mut nodes = self.inner.floors.nodes.lock().expect("no panic while held");
         if *nodes != floors {
@@ -159,15 +162,15 @@ impl Keyring {
         }
     }
 
-    /// Uses a new key with its certificate from now on.
+    /// Switches to a new key and certificate.
     ///
     /// # Errors
-    /// Names the file that cannot be written; then nothing has changed.
+    /// Fails without changes if the file cannot be written.
     pub fn replace(&self, key: &NewKey, certificate: &CertificateDer<'_>) -> Result<(), Error> {
         let before = self.current();
         let pair = key.key_pem.clone() + &tls::to_pem(certificate);
         let data = &self.inner.paths.data;
-        // Nothing is written that could not be read again.
+        // Validate before writing, so that the file can be loaded again.
         let new = Credentials::of(
             &before.credentials,
             &pair,
@@ -176,7 +179,7 @@ impl Keyring {
         let new = Current::of(new, &self.inner.floors, before.round + 1)?;
         node::write(&data.join("node.pem"), &pair)?;
         *self.inner.current.lock().expect("no panic while held") = Arc::new(new);
-        // It counts no more, so a crash before this changes nothing.
+        // `node.key` is now ignored, so a crash before its removal is harmless.
         match std::fs::remove_file(data.join("node.key")) {
             Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
                 tracing::warn!("the former node.key is still there: {e}");
@@ -186,10 +189,10 @@ impl Keyring {
         Ok(())
     }
 
-    /// Believes these authorities from now on, and no others.
+    /// Replaces the set of trusted CAs.
     ///
     /// # Errors
-    /// Names the file that cannot be written; then nothing has changed.
+    /// Fails without changes if the file cannot be written.
     pub fn trust(&self, pems: &[String]) -> Result<(), Error> {
         let before = self.current();
         let text: String = pems.concat();
@@ -202,11 +205,11 @@ impl Keyring {
     }
 }
 
-/// A node that was off for so long that its certificate has ended makes itself a new one, if it has the authority's key: it
-/// could make any node one.
+/// Reissues this node's certificate if it expired while the node was down. This requires the CA
+/// key, with which the node could issue any certificate anyway.
 ///
 /// # Errors
-/// Says what cannot be read or written.
+/// Fails if a file cannot be read or written, or the CA key is missing.
 pub fn renew_if_ended(
     paths: &Paths,
     config: &NodeConfig,
@@ -260,7 +263,7 @@ impl Current {
     }
 }
 
-/// Believes whom the trusted authorities signed, but not the older certificates of a node that has a newer one.
+/// Verifier that accepts certificates from trusted CAs, except superseded node certificates.
 #[derive(Debug)]
 struct Newest {
     inner: Arc<WebPkiServerVerifier>,

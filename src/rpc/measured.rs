@@ -1,25 +1,27 @@
-//! What the daemon tells whoever serves metrics, beside the status: numbers, and by what it can be told whether the CIB changed.
+//! What the daemon provides to the metrics exporter besides the status: the metrics, and a version
+//! for detecting CIB changes.
 
 use serde::{Deserialize, Serialize};
 
 use crate::counts::Family;
 use crate::terms::NodeName;
 
-/// The name of the call.
+/// The call name.
 pub const METRICS: &str = "metrics";
 
-/// Its answer.
+/// The response to the metrics call.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Measured {
-    /// The version of the CIB; with a word behind it when it is not the cluster's, but that of a node which is alone.
+    /// The CIB version, with a suffix if it is the local CIB of an isolated node.
     pub cib: String,
-    /// Members of this group administrate the cluster, as far as this node is asked.
+    /// The admin group on this node.
     pub admin_group: String,
-    /// When the configuration was last changed, in seconds since 1970; none if nobody remembers a change.
+    /// Time of the last configuration change in Unix seconds; `None` if the history has none.
     pub changed_s: Option<i64>,
-    /// Nodes that this one would have heard, and how many milliseconds ago it last did. Only of some does it know.
+    /// Milliseconds since this node last heard from each node that it monitors, which may not be
+    /// all.
     pub heard_ms_ago: Vec<(NodeName, u64)>,
-    /// What was counted and what there is, beside what the status has.
+    /// Counters and gauges that are not part of the status.
     pub families: Vec<Family>,
 }

@@ -1,7 +1,9 @@
-//! How nodes and tools talk: the only room that knows protobuf, TLS and sockets.
-//! Enters: typed requests for another node or for the daemon; connections from peers and tools.
-//! Leaves: calls of `PeerService` and `AdminService` with the caller's proven identity; typed answers.
-//! May touch: TCP with mutual TLS, the Unix socket, key and certificate files.
+//! RPC between nodes and from tools. The only module that deals with protobuf, TLS and sockets.
+//!
+//! Inputs: typed requests for a peer or the daemon; connections from peers and tools.
+//! Outputs: calls to `PeerService` and `AdminService` with the authenticated caller; typed
+//! responses.
+//! Side effects: TCP with mutual TLS, the Unix socket, and key and certificate files.
 
 mod admin;
 mod authkey;
@@ -77,9 +79,9 @@ pub use vocab::{
 
 use crate::terms::{CrmExit, NodeId};
 
-/// A message may have so many bytes; a snapshot is one message.
+/// Maximum message size. A snapshot is sent as one message.
 const MESSAGE_BYTES: usize = 256 << 20;
-/// What a tool may send in one request.
+/// Maximum size of a tool's request.
 const REQUEST_BYTES: usize = 32 << 20;
 
 use tls::Credentials;
@@ -89,58 +91,58 @@ mod wire {
     tonic::include_proto!("systole.v1");
 }
 
-/// Why this room could not do what it was asked.
+/// An RPC error.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// Raft's or its files' trouble.
+    /// An error from Raft or its storage.
     #[error(transparent)]
     Raft(#[from] crate::raft::Error),
-    /// Keys, certificates, handshakes.
+    /// A key, certificate or handshake error.
     #[error("{0}")]
     Tls(String),
     /// The node's configuration cannot be read.
     #[error("failed to read {path}: {detail}")]
     Config {
-        /// Which file.
+        /// The file.
         path: String,
-        /// What is wrong with it.
+        /// The cause.
         detail: String,
     },
-    /// A join token that cannot be one.
+    /// A malformed join token.
     #[error(
         "this is no join token ({0}): make one with `systole token` on a member, and copy all of it"
     )]
     BadToken(&'static str),
-    /// The cluster did not let the node in.
+    /// The cluster rejected the request.
     #[error("{message}")]
     Refused {
-        /// What the tool ends with.
+        /// The tool's exit status.
         exit: CrmExit,
-        /// Why.
+        /// The reason.
         message: String,
     },
-    /// No address of a node answers.
+    /// A node is unreachable on all of its addresses.
     #[error("failed to reach {to}: {detail}")]
     Unreachable {
-        /// Whom.
+        /// The destination.
         to: String,
-        /// Each address with what happened.
+        /// The error for each address.
         detail: String,
     },
     /// None of this node's addresses can be listened on.
     #[error("failed to listen for {whom}: {detail}")]
     Listen {
-        /// For whom.
+        /// The kind of client.
         whom: &'static str,
-        /// Each address with what is in the way, and what helps.
+        /// The error and remedy for each address.
         detail: String,
     },
-    /// The daemon on this machine does not answer.
+    /// The local daemon does not respond.
     #[error("failed to reach the daemon at {socket}: {detail}; is `systole daemon` running?")]
     NoDaemon {
-        /// Its socket.
+        /// The socket path.
         socket: String,
-        /// What happened.
+        /// The cause.
         detail: String,
     },
     /// This node is a member already.
@@ -148,17 +150,17 @@ pub enum Error {
         "this node is already node {node} of cluster `{cluster}`: remove it there and delete {path} first"
     )]
     Joined {
-        /// Its id.
+        /// The node id.
         node: NodeId,
         /// The cluster's name.
         cluster: String,
-        /// Its data directory.
+        /// The node's data directory.
         path: String,
     },
 }
 
 impl Error {
-    /// What a tool ends with.
+    /// Returns the exit status that tools use for this error.
     pub fn exit(&self) -> CrmExit {
         match self {
             Self::Refused { exit, .. } => *exit,

@@ -1,27 +1,30 @@
-//! How a container that the cluster has just started gets its certificate. It is started anew each time from the same image, so
-//! it has neither key nor name; what it finds is the file of `authkey.rs`, mounted from its host. It draws a key and listens.
-//! The member that holds the connection to it calls, as it calls any remote node, and finds somebody who speaks this protocol
-//! and no other:
+//! Enrollment of a container that the cluster has just started. Each start uses a fresh copy of the
+//! image, so the container has neither key nor name, only the authkey (`authkey.rs`) mounted from
+//! its host. It generates a key and listens. The member that hosts its connection connects as it
+//! would to any remote node, and finds a peer that speaks only this protocol:
 //!
 //! ```text
 //!   member                                        container
-//!     │ ── TLS 1.3, its certificate ───────────────► │  is it a member's, of an authority that the file names?
-//!     │ ── proof by each secret that it knows ─────► │  is one of them by the secret in the file?
-//!     │ ◄────────── proof by that secret, request ── │
-//!     │ ── name, certificate, authorities ─────────► │  writes them down, and begins to listen as that remote node
+//!     │ ── TLS 1.3, its certificate ───────────────► │  is it a member's, from a CA listed in the file?
+//!     │ ── one proof per known secret ─────────────► │  does one match the secret in the file?
+//!     │ ◄──────────── proof for that secret, CSR ─── │
+//!     │ ── name, certificate, CAs ─────────────────► │  stores them and listens as that remote node
 //! ```
 //!
-//! From then on it is a remote node like any other: both sides show certificates, and the container's says its name.
+//! From then on it is an ordinary remote node: both sides present certificates, and the container's
+//! contains its name.
 //!
-//! Who could pretend to be whom? A proof hangs on secrets of one TLS connection, so nobody in between can pass it on, and what
-//! was listened to is of no use.
-//! - To be a *member*, for a container: only with a member's certificate. (Where a person has made the file it names no
-//!   authority. Then whoever has read it, and reaches a container before the cluster does, can order it.)
-//! - To be a *container*, for a member: whoever has read the file, and is reached where the cluster expects that container. That
-//!   is root on hosts, and root in other containers of the cluster if they can take over an address. It gets a certificate that
-//!   says this name, and no other. Root in a container can change the CIB anyhow, through its own connection.
-//! - To be *another remote node*, or a member: nobody. A member introduces only what the cluster itself starts: containers of
-//!   bundles, and guests. A machine of its own shows a token that a person has made for it.
+//! Threat model: a proof is bound to one TLS connection, so it cannot be relayed or replayed.
+//! - Impersonating a *member* to a container requires a member certificate. (An operator-supplied
+//!   file lists no CA. Anyone who has read it and reaches a container before the cluster does can
+//!   then command the container.)
+//! - Impersonating a *container* to a member requires having read the file and being reachable
+//!   where the cluster expects that container. Root on a host can, as can root in another container
+//!   of the cluster that can take over an address. The certificate is valid only for that name.
+//!   Root in a container can change the CIB through its own connection anyway.
+//! - Enrolling as *another remote node* or as a member is impossible. A member enrolls only what
+//!   the cluster itself starts: bundle containers and guest nodes. A standalone machine must
+//!   present a token that an operator created for it.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -48,26 +51,26 @@ use crate::policy::AUTHKEY;
 use crate::process::names;
 use crate::terms::{CrmExit, NodeName};
 
-/// What is spoken here. Whoever has a certificate speaks something else, and hangs up.
+/// The ALPN protocol. An enrolled node uses a different one and closes the connection.
 const PROTOCOL: &[u8] = b"systole-newcomer";
 const LABEL: &[u8] = b"EXPORTER-systole-newcomer";
-/// A word has so many bytes at most.
+/// Maximum message size in bytes.
 const LONGEST: u32 = 256 << 10;
-/// From the connection to the last word.
+/// Timeout for the whole exchange.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Strangers that are talked to at once. One more is hung up on.
+/// Maximum number of concurrent unauthenticated connections. Further ones are closed.
 const AT_ONCE: usize = 16;
 
-/// The member's first word: proofs by all secrets that it knows.
+/// The member's first message: a proof for each secret that it knows.
 #[derive(Debug, Serialize, Deserialize)]
 struct Knock {
     proofs: Vec<Vec<u8>>,
 }
 
-/// The container's answer.
+/// The container's response.
 #[derive(Debug, Serialize, Deserialize)]
 enum Answer {
-    /// None of them is by the secret that is in its file.
+    /// No proof matches the secret in the container's authkey.
     Strange,
     Known {
         proof: Vec<u8>,
@@ -76,27 +79,28 @@ enum Answer {
     },
 }
 
-/// The member's last word.
+/// The member's final message.
 #[derive(Serialize, Deserialize)]
 struct Named {
     cluster: Uuid,
     enrolled: Enrolled,
 }
 
-/// What a member has to say to a newcomer.
+/// The member's parameters for enrolling a container.
 pub struct Introduction {
-    /// Whom it expects there.
+    /// The expected node name.
     pub name: NodeName,
     /// The cluster's name.
     pub cluster_name: String,
-    /// Secrets that the newcomer may have found.
+    /// The secrets that the container may have.
     pub secrets: Vec<Secret>,
 }
 
-/// Calls a container, and gives it the certificate that `sign` makes of its request. False when nobody is there who needs one.
+/// Connects to a container and sends it the certificate that `sign` issues for its request. Returns
+/// false if no container there is waiting for one.
 ///
 /// # Errors
-/// Says what is wrong with who is there.
+/// Fails if the peer cannot be authenticated or the exchange breaks off.
 pub async fn introduce(
     keys: &Keyring,
     (server, port): (&str, u16),
@@ -130,7 +134,7 @@ async fn introduce_at(
     };
     let mut config = ClientConfig::clone(&keys.client());
     config.alpn_protocols = vec![PROTOCOL.to_vec()];
-    // A newcomer has only a certificate that it has made itself. It proves itself by the secret instead.
+    // The container has only a self-signed certificate. It authenticates with the secret instead.
     config.dangerous().set_certificate_verifier(tls::anybody());
     let nobody = ServerName::try_from("newcomer").map_err(crypto)?;
     let tls = TlsConnector::from(Arc::new(config));
@@ -183,10 +187,10 @@ async fn introduce_at(
     Ok(done)
 }
 
-/// Listens until a member of the cluster says who this is, and writes that down.
+/// Listens until a member enrolls this container, then stores its identity.
 ///
 /// # Errors
-/// Names the file that cannot be read or written, or the address that cannot be listened on.
+/// Fails if a file cannot be read or written, or no address can be bound.
 pub async fn await_name(
     paths: &Paths,
     authkey: &Path,
@@ -210,7 +214,8 @@ pub async fn await_name(
         };
         let (mut stream, named) = match heard {
             Ok((_, Ok(Ok(heard)))) => heard,
-            // The cluster calls as if this were a remote node already, and learns by that that it is none.
+            // The member first connects as to an enrolled remote node. The ALPN failure tells it to
+            // enroll this one.
             Ok((_, Ok(Err(e)))) if speaks_otherwise(&e) => continue,
             Ok((from, Ok(Err(e)))) => {
                 tracing::warn!("refused a connection from {from}: {}", tls::explain(&e));
@@ -224,7 +229,7 @@ pub async fn await_name(
         };
         let config = named.enrolled.settle(paths, named.cluster, &key)?;
         drop(listener);
-        // Who hung up calls again.
+        // If the member has disconnected, it will reconnect.
         let _ = timeout(PATIENCE, say(&mut stream, &true)).await;
         return Ok(config);
     }
@@ -256,10 +261,10 @@ async fn listen(addresses: &[SocketAddr]) -> Result<TcpListener, Error> {
 
 type Stream = tokio_rustls::server::TlsStream<TcpStream>;
 
-/// What a newcomer knows.
+/// The state of a container that is waiting for enrollment.
 struct Here {
     secret: Secret,
-    /// Members have to show a certificate of an authority that it knows.
+    /// Whether members must present a certificate from a known CA.
     strict: bool,
     request: Vec<u8>,
     tls: TlsAcceptor,
@@ -303,7 +308,7 @@ impl Here {
         let session = stream.get_ref().1;
         let shown = session.peer_certificates().and_then(<[_]>::first);
         if self.strict && shown.and_then(|it| tls::node_of(it)).is_none() {
-            // Remote nodes have one of the same authority.
+            // Remote nodes have certificates from the same CA.
             return Err(std::io::Error::other("its certificate is no member's"));
         }
         let channel = session.export_keying_material([0; 32], LABEL, None);

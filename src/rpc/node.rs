@@ -1,4 +1,4 @@
-//! Where a node keeps its things, and the file in which it remembers who it is.
+//! A node's file locations, local settings and identity (`node.toml`).
 
 use std::fs::DirBuilder;
 use std::net::SocketAddr;
@@ -14,22 +14,23 @@ use crate::process::names;
 use crate::raft::{Identity, MemberRole, Timing};
 use crate::terms::{CrmExit, NodeId, NodeName};
 
-/// Port for peers, if none is given. Leases use the next one.
+/// The default peer port. Leases use the next port.
 pub const PORT: u16 = 5405;
-/// Members of this group administrate the cluster, if nothing else is configured.
+/// The default admin group.
 pub const ADMIN_GROUP: &str = "haclient";
 
-/// Where a node keeps its things.
+/// A node's file locations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Paths {
-    /// Data: keys, log, configuration of the node.
+    /// The data directory: keys, log and node configuration.
     pub data: PathBuf,
-    /// The socket for tools.
+    /// The admin socket.
     pub socket: PathBuf,
 }
 
 impl Paths {
-    /// Everything below `dir`, or in the usual places. So several daemons fit on one machine.
+    /// Uses `dir` for everything, which allows several daemons on one machine, or the default
+    /// locations.
     pub fn new(dir: Option<PathBuf>) -> Self {
         match dir {
             Some(dir) => Self {
@@ -49,19 +50,20 @@ impl Paths {
         Self::new(dir.map(PathBuf::from))
     }
 
-    /// Everything below the directory that was named, or as [`Self::from_env`].
+    /// Uses the given directory, or falls back to [`Self::from_env`].
     pub fn of(dir: Option<&Path>) -> Self {
         dir.map_or_else(Self::from_env, |dir| Self::new(Some(dir.to_owned())))
     }
 
-    /// The node's configuration.
+    /// Returns the path of the node configuration.
     pub fn config(&self) -> PathBuf {
         self.data.join("node.toml")
     }
 
-    /// Where agents keep what they know of what they started (`HA_RSCTMP`). For the node in the usual places that is where
-    /// Pacemaker has it: whoever takes over a machine finds what the other one started there. What an earlier release left in
-    /// the node's own directory is still in use.
+    /// Returns the agents' state directory (`HA_RSCTMP`). With the default locations this is
+    /// Pacemaker's, so that after a switch between the two, agents find the resources that are
+    /// already running. The node's own directory is still used if an earlier release left state
+    /// there.
     pub fn agent_state(&self) -> PathBuf {
         let own = self.data.join("run/rsctmp");
         let in_use = std::fs::read_dir(&own).is_ok_and(|mut files| files.next().is_some());
@@ -71,45 +73,48 @@ impl Paths {
         }
     }
 
-    /// What an administrator sets for this machine. Only the node in the usual places has it.
+    /// Returns the path of the administrator's settings file, which applies only with the default
+    /// locations.
     pub fn settings(&self) -> Option<PathBuf> {
         self.is_usual().then(|| SETTINGS.into())
     }
 
-    /// Also when somebody names the usual directory, as the daemon does to its guard.
+    /// Whether the default locations are used, even if named explicitly, as the daemon does for its
+    /// guard.
     fn is_usual(&self) -> bool {
         self.data == Self::new(None).data
     }
 }
 
-/// Where Debian's and Red Hat's agents keep their state when nobody tells them otherwise.
+/// The default state directory of Debian's and Red Hat's agents.
 const AGENT_STATE: &str = "/run/resource-agents";
 
-/// Where an administrator's settings are.
+/// The administrator's settings file.
 pub(super) const SETTINGS: &str = "/etc/systole/systole.toml";
 
-/// What an administrator may set. Each counts before the same in `node.toml`, where the first release had them.
+/// The administrator's settings. Each overrides the same setting in `node.toml`, where the first
+/// release kept them.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Settings {
     /// `fast`, `normal` or `wan`.
     pub profile: Option<Profile>,
-    /// Users of this group may do everything.
+    /// Members of this group have full access.
     pub admin_group: Option<String>,
-    /// The watchdog that resets this machine when it can't stop what it runs.
+    /// The watchdog that resets this node if it cannot stop its resources.
     pub watchdog: Option<Watchdog>,
-    /// Shared disks on which this machine reads whether it is to end.
+    /// The shared disks that this node watches for a poison pill.
     pub sbd: Option<Sbd>,
-    /// Who may read this machine's metrics.
+    /// Access to this node's metrics.
     pub metrics: Option<MetricsSettings>,
-    /// Who reaches this machine's page from others.
+    /// Remote access to this node's web UI.
     pub web: Option<WebSettings>,
 }
 
 impl Settings {
-    /// Reads them; none set if there is no such file.
+    /// Loads the settings. All are unset if the file does not exist.
     ///
     /// # Errors
-    /// Names file and line.
+    /// Names the file and line of an invalid setting.
     pub(super) fn load(paths: &Paths) -> Result<Self, Error> {
         match paths.settings().filter(|path| path.exists()) {
             Some(path) => load(&path),
@@ -118,7 +123,7 @@ impl Settings {
     }
 }
 
-/// How a node is configured: written by `init` and `join`; the last part may be edited.
+/// A node's configuration, written by `init` and `join`. The trailing settings may be edited.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NodeConfig {
     /// Name of the cluster.
@@ -127,38 +132,38 @@ pub struct NodeConfig {
     pub cluster: Uuid,
     /// This node's id.
     pub node: NodeId,
-    /// Drawn when it joined.
+    /// Generated randomly when the node joined.
     pub incarnation: Uuid,
-    /// It founded the cluster.
+    /// Whether this node bootstrapped the cluster.
     #[serde(default)]
     pub founder: bool,
-    /// SHA-256 of its public key.
+    /// SHA-256 of the node's public key.
     pub key: String,
-    /// Its name.
+    /// The node name.
     pub name: NodeName,
-    /// Its role when it joined.
+    /// The node's role when it joined.
     pub role: MemberRole,
-    /// Where it listens for peers.
+    /// Listen addresses for peers.
     pub addresses: Vec<SocketAddr>,
-    /// Where it listens for leases; the same addresses with the next port if none are given.
+    /// Listen addresses for leases. Defaults to the peer addresses with the next port.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lease_addresses: Vec<SocketAddr>,
     /// `fast`, `normal` or `wan`.
     #[serde(default)]
     pub profile: Profile,
-    /// Users of this group may do everything.
+    /// Members of this group have full access.
     #[serde(default = "admin_group")]
     pub admin_group: String,
-    /// The watchdog that resets this machine when it can't stop what it runs; none if not given.
+    /// The watchdog, if any, that resets this node if it cannot stop its resources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watchdog: Option<Watchdog>,
-    /// The shared disks from which this machine takes the order to end itself; none if not given.
+    /// The shared disks, if any, that this node watches for a poison pill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sbd: Option<Sbd>,
-    /// Who may read this machine's metrics, and in which words; this machine alone if not given.
+    /// Access to this node's metrics, and their format. Local access only by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<MetricsSettings>,
-    /// Who reaches this machine's page from others, and by which names; nobody if not given.
+    /// Remote access to this node's web UI, and its host names. Disabled by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web: Option<WebSettings>,
 }
@@ -167,24 +172,24 @@ pub struct NodeConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct MetricsSettings {
-    /// Networks that may read them.
+    /// Networks that may read the metrics.
     pub from: Vec<String>,
-    /// Say `master` and `slave`, for rules that were written for Pacemaker before 2.1.
+    /// Use the role names `master` and `slave`, for rules written for Pacemaker before 2.1.
     pub old_roles: bool,
-    /// Ask `drbdsetup` for the state of replicated disks, too.
+    /// Also export the DRBD state from `drbdsetup`.
     pub drbd: bool,
-    /// Which nodes tell of the cluster, beside what each tells of itself.
+    /// Which nodes export cluster-wide metrics in addition to their own.
     pub cluster: Tellers,
 }
 
-/// Nodes that tell of the cluster.
+/// The nodes that export cluster-wide metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Tellers {
-    /// Each one, as it sees it.
+    /// Every node exports its own view.
     #[default]
     All,
-    /// The leader: a cluster of thousands of resources is told once, not by each node.
+    /// Only the leader, so that thousands of resources are not exported once per node.
     Leader,
 }
 
@@ -200,10 +205,11 @@ impl Default for MetricsSettings {
 }
 
 impl MetricsSettings {
-    /// As they are now. The process that serves metrics may not see the node's own directory, and needs nothing of it.
+    /// Loads the current settings. The metrics process may not have access to the node's data
+    /// directory, and does not need it.
     ///
     /// # Errors
-    /// Names file and line.
+    /// Names the file and line of an invalid setting.
     pub fn load(paths: &Paths) -> Result<Self, Error> {
         let found = match paths.settings() {
             Some(_) => Settings::load(paths)?.metrics,
@@ -212,34 +218,34 @@ impl MetricsSettings {
         Ok(found.unwrap_or_default())
     }
 
-    /// Where they are written.
+    /// Returns the file that holds these settings.
     pub fn file(paths: &Paths) -> PathBuf {
         paths.settings().unwrap_or_else(|| paths.config())
     }
 }
 
-/// Shared disks that Debian's `sbd` has prepared.
+/// Shared disks initialized by Debian's `sbd`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sbd {
-    /// One, two or three, named so that they stay the same: `/dev/disk/by-id/...`.
+    /// One to three disks, by stable path: `/dev/disk/by-id/...`.
     pub devices: Vec<PathBuf>,
 }
 
-/// A watchdog, as it is configured.
+/// The watchdog configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watchdog {
     /// A watchdog's character device, such as `/dev/watchdog`.
     pub device: PathBuf,
-    /// It resets the machine when it was not fed for so long.
+    /// Time without a keepalive after which the watchdog resets the node.
     #[serde(default = "watchdog_timeout")]
     pub timeout: String,
 }
 
 impl Watchdog {
-    /// The timeout in milliseconds, at least one second.
+    /// Returns the timeout in milliseconds, at least one second.
     ///
     /// # Errors
-    /// Says what cannot be read.
+    /// Fails if the timeout is not a valid time span.
     pub fn timeout_ms(&self) -> Result<u64, crate::terms::span::InvalidSpan> {
         Ok(crate::terms::span::parse_ms(&self.timeout)?.max(1_000))
     }
@@ -249,16 +255,16 @@ fn watchdog_timeout() -> String {
     "5s".into()
 }
 
-/// How long is long: one word for all times.
+/// The timing profile, which selects all timeouts at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// Machines and network without hiccups.
+    /// For machines and networks without latency spikes.
     Fast,
     /// Safe on loaded virtual machines.
     #[default]
     Normal,
-    /// Sites far apart.
+    /// For distant sites.
     Wan,
 }
 
@@ -267,16 +273,16 @@ fn admin_group() -> String {
 }
 
 impl NodeConfig {
-    /// Reads it.
+    /// Loads the configuration and applies the administrator's settings.
     ///
     /// # Errors
-    /// Says that the node has not joined, or names file and line.
+    /// Fails if the node has not joined, or a file is invalid.
     pub fn load(paths: &Paths) -> Result<Self, Error> {
         let config = Self::stored(paths)?;
         Ok(config.with(Settings::load(paths)?))
     }
 
-    /// As it stands in the data directory.
+    /// Loads the configuration as stored in the data directory.
     pub(super) fn stored(paths: &Paths) -> Result<Self, Error> {
         let path = paths.config();
         if !path.exists() {
@@ -292,7 +298,7 @@ impl NodeConfig {
         }
     }
 
-    /// What can't be meant.
+    /// Returns the problem with an invalid SBD configuration.
     fn trouble(&self) -> Option<&'static str> {
         let devices = &self.sbd.as_ref()?.devices;
         let mut different = devices.clone();
@@ -321,10 +327,10 @@ impl NodeConfig {
         }
     }
 
-    /// The same with other addresses. Leases follow them.
+    /// Stores new peer addresses and resets the lease addresses to match.
     ///
     /// # Errors
-    /// Names what cannot be written.
+    /// Fails if the configuration cannot be written.
     pub fn move_to(addresses: &[SocketAddr], paths: &Paths) -> Result<(), Error> {
         let moved = Self {
             addresses: addresses.to_vec(),
@@ -334,7 +340,7 @@ impl NodeConfig {
         moved.save(paths)
     }
 
-    /// Writes it: from now on the node belongs to the cluster.
+    /// Writes the configuration, which marks the node as a cluster member.
     pub(super) fn save(&self, paths: &Paths) -> Result<(), Error> {
         let text = toml::to_string_pretty(self).map_err(|e| Error::Config {
             path: paths.config().display().to_string(),
@@ -343,7 +349,7 @@ impl NodeConfig {
         write(&paths.config(), &text)
     }
 
-    /// Whose data its directory must hold.
+    /// Returns the identity that the data directory must match.
     pub fn identity(&self) -> Identity {
         Identity {
             cluster: self.cluster,
@@ -353,7 +359,7 @@ impl NodeConfig {
         }
     }
 
-    /// What raft needs to know.
+    /// Returns the Raft configuration.
     pub fn raft(&self, paths: &Paths) -> crate::raft::Config {
         let timing = match self.profile {
             Profile::Fast | Profile::Normal => Timing::default(),
@@ -371,7 +377,7 @@ impl NodeConfig {
         }
     }
 
-    /// Where it listens for leases.
+    /// Returns the listen addresses for leases.
     pub fn leases(&self) -> Vec<SocketAddr> {
         if self.lease_addresses.is_empty() {
             self.addresses.iter().copied().map(lease_address).collect()
@@ -381,10 +387,10 @@ impl NodeConfig {
     }
 }
 
-/// An address with or without a port.
+/// Parses an address with an optional port.
 ///
 /// # Errors
-/// Says how one is written.
+/// Describes the accepted formats.
 pub fn parse_address(text: &str, port: u16) -> Result<SocketAddr, Error> {
     if let Ok(ip) = text.parse() {
         return Ok(SocketAddr::new(ip, port));
@@ -415,7 +421,8 @@ pub fn lease_address(mut peer: SocketAddr) -> SocketAddr {
     peer
 }
 
-/// A file of settings. What a newer release has written into it does not keep this one from starting.
+/// Loads a TOML settings file. Unknown settings, such as those of a newer release, only cause a
+/// warning.
 pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
     let bad = |e: toml::de::Error| Error::Config {
         path: path.display().to_string(),
@@ -434,17 +441,18 @@ pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
     known.map_err(bad)
 }
 
-/// A text file.
+/// Reads a text file.
 pub(super) fn read(path: &Path) -> Result<String, Error> {
     std::fs::read_to_string(path).map_err(|e| disk("read", path, &e))
 }
 
-/// Replaces a file as a whole: private, on disk before it gets its name.
+/// Atomically replaces a file. The new file is private and is synced before the rename.
 pub(super) fn write(path: &Path, text: &str) -> Result<(), Error> {
     files::replace(path, text.as_bytes()).map_err(|e| disk("write", path, &e))
 }
 
-/// The data directory. Nobody else sees what is in it, but agents that act as another user pass through it to their tools.
+/// Creates the data directory. Other users cannot list it, but agents running as another user can
+/// traverse it to reach their tools.
 pub(super) fn make_dir(dir: &Path) -> Result<(), Error> {
     let made = DirBuilder::new().recursive(true).mode(0o711).create(dir);
     made.map_err(|e| disk("create", dir, &e))
@@ -464,7 +472,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_administrator_sets_counts_before_what_was_there() {
+    fn administrator_settings_override_node_toml() {
         let text = "profile = 'wan'\n[watchdog]\ndevice = '/dev/watchdog1'\n";
         let set: Settings = toml::from_str(text).expect("settings");
         let none: Settings = toml::from_str("# all is commented out\n").expect("settings");
@@ -495,16 +503,16 @@ mod tests {
         assert_eq!(config.watchdog.expect("one is set").timeout, "5s");
         assert_eq!(Paths::new(None).settings(), Some(SETTINGS.into()));
         assert_eq!(Paths::new(Some("/tmp/n1".into())).settings(), None);
-        // So the guard is started: it has to know of the machine's watchdog.
+        // The guard is started with the explicit path, and must see the watchdog setting.
         let named = Paths::new(Some("/var/lib/systole".into()));
         assert_eq!(named.settings(), Some(SETTINGS.into()));
-        // Several nodes of one machine must not find each other's.
+        // Nodes on the same machine must not share agent state.
         let own = Paths::new(Some("/tmp/n1".into())).agent_state();
         assert_eq!(own, Path::new("/tmp/n1/run/rsctmp"));
     }
 
     #[test]
-    fn a_setting_of_a_newer_release_does_not_keep_a_node_from_starting() {
+    fn unknown_settings_do_not_prevent_startup() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let paths = Paths::new(Some(dir.path().into()));
         let text = r#"
@@ -533,7 +541,7 @@ mod tests {
     }
 
     #[test]
-    fn shared_disks_want_a_watchdog() {
+    fn sbd_requires_a_watchdog() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let paths = Paths::new(Some(dir.path().into()));
         let refused = |more: &str| {

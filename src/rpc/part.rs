@@ -1,54 +1,54 @@
-//! What a node adds to a report about the whole cluster. It is collected over there and then fetched in pieces, so that no
-//! message between nodes is long and nobody waits for an answer that takes minutes.
+//! A node's part of a cluster-wide report. The node collects it asynchronously and the client
+//! fetches it in chunks, so that messages stay small and no call takes minutes.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// The name of the request, between nodes and from tools.
+/// The call name, for both peers and tools.
 pub const PART: &str = "report-part";
 
-/// What a tool asks its daemon.
+/// A tool's request to its daemon.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartRequest {
-    /// The member that is asked.
+    /// The member to query.
     pub node: String,
-    /// What it is asked.
+    /// The request to forward.
     pub ask: PartAsk,
 }
 
-/// What a node is asked.
+/// A request to one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PartAsk {
-    /// Begin to collect.
+    /// Starts collecting.
     Collect(PartWanted),
-    /// The piece of a part that begins there.
+    /// Reads a chunk of a part.
     Read {
-        /// As it was told.
+        /// The id returned when collection started.
         part: Uuid,
-        /// Bytes before the piece.
+        /// The byte offset of the chunk.
         offset: u64,
     },
 }
 
-/// What is to be collected.
+/// What to collect.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartWanted {
-    /// Beginning of the time of interest, in seconds since 1970.
+    /// Start of the time range, in Unix seconds.
     pub from_s: i64,
-    /// Its end.
+    /// End of the time range.
     pub to_s: i64,
-    /// Also what the journal has.
+    /// Whether to include the journal.
     pub search: bool,
-    /// Further log files.
+    /// Additional log files.
     pub logs: Vec<String>,
-    /// Names whose values are hidden, besides those that always are.
+    /// Additional names whose values are masked.
     pub masks: Vec<String>,
-    /// What else to look for in logs.
+    /// Additional patterns to search the logs for.
     pub patterns: Vec<String>,
 }
 
 impl PartWanted {
-    /// The words by which `crm_report` collects this on its own node.
+    /// Returns the `crm_report` arguments that collect this part locally.
     pub fn words(&self) -> Vec<String> {
         let mut words = vec![
             "--single-node".to_owned(),
@@ -65,20 +65,20 @@ impl PartWanted {
     }
 }
 
-/// What it answers.
+/// A node's response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PartAnswer {
-    /// It collects; the part is fetched by this number.
+    /// Collection has started. Fetch the part with this id.
     Begun(Uuid),
-    /// It still does.
+    /// Collection is still in progress.
     Collecting,
-    /// A piece of the archive (`.tar.bz2`).
+    /// A chunk of the `.tar.bz2` archive.
     Piece {
-        /// In base64; empty at the end.
+        /// The data in base64; empty at the end of the archive.
         bytes: String,
-        /// How long the whole is.
+        /// The total archive size.
         of: u64,
     },
-    /// There is no such part, and why.
+    /// The part is unavailable for this reason.
     Failed(String),
 }

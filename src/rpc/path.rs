@@ -1,5 +1,5 @@
-//! One path to another node: a connection to one of its addresses, kept and watched all the time, so that it is known to
-//! work before it is needed, and known to fail before something waits for it.
+//! A network path to a peer: a connection to one of its addresses. It is kept open and probed
+//! continuously, so that its state is known before a request depends on it.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, Weak};
@@ -24,35 +24,37 @@ use super::{MESSAGE_BYTES, tls};
 use crate::clock::Mono;
 use crate::terms::NodeId;
 
-/// An address must answer within this time, the handshake included; a path that says nothing for so long is down.
+/// Timeout for connecting, including the handshake. A path that is unresponsive for this long is
+/// down.
 const CONNECT: Duration = Duration::from_millis(1000);
-/// Between two parallel connection attempts.
+/// Delay between parallel connection attempts.
 const REDIAL: Duration = Duration::from_millis(200);
-/// A connection on which sent data stays unacknowledged for so long is given up, and made again: after a
-/// cut cable the kernel would wait for minutes.
+/// Time after which a connection with unacknowledged data is dropped and re-established. After a
+/// cable failure the kernel would otherwise wait for minutes.
 const SILENCE: Duration = Duration::from_millis(1500);
-/// Between two looks at a path that works.
+/// Probe interval of a healthy path.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Between two looks at one that does not, or may not.
+/// Probe interval of a path that is down or suspect.
 const SHORT_PAUSE: Duration = Duration::from_millis(250);
-/// Whoever waits longer for an answer asks whether the path is still there.
+/// Time without a response after which a caller probes the path.
 const LATE: Duration = Duration::from_millis(50);
-/// The same again, while it goes on waiting.
+/// Interval of further probes while the response is outstanding.
 const STILL_LATE: Duration = Duration::from_millis(200);
-/// So much is on its way on a connection before the other end has to say that it took it. A ping waits behind it, and its
-/// answer must be here within [`SILENCE`], also over a link of 2 Mbit/s.
+/// The HTTP/2 flow control window. A ping queues behind this much data and must be answered within
+/// [`SILENCE`], even on a 2 Mbit/s link.
 pub(super) const WINDOW: u32 = 128 << 10;
-/// A message of more bytes takes its time, and keeps what follows it waiting: that is no reason to send it twice.
+/// Size above which a message is expected to be slow and to delay those behind it, so a delay does
+/// not justify resending it.
 const LARGE: usize = 256 << 10;
 
-/// How the other node is made to believe who we are, and the other way round.
+/// The TLS parameters for mutual authentication with a peer.
 #[derive(Clone)]
 pub(super) struct Trust {
     pub(super) name: ServerName<'static>,
     pub(super) config: Arc<dyn Fn() -> Arc<ClientConfig> + Send + Sync>,
 }
 
-/// What is asked over a path.
+/// The kind of request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Raft,
@@ -60,24 +62,24 @@ pub(super) enum Kind {
     Ping,
 }
 
-/// Why there is no answer.
+/// The reason for a failed request.
 #[derive(Debug)]
 pub(super) struct Failed {
     pub(super) why: String,
-    /// The other end said so: another path would lead to the same.
+    /// Whether the peer returned the error, so that another path would not help.
     pub(super) answered: bool,
-    /// Certainly not delivered.
+    /// Whether the request was definitely not delivered.
     pub(super) unsent: bool,
 }
 
-/// One path.
+/// One path to a peer.
 pub(super) struct Path {
     pub(super) address: SocketAddr,
     client: PeerClient<Channel>,
     seen: Arc<Seen>,
 }
 
-/// What the connector and the calls saw.
+/// State observed by the connector and by calls.
 struct Seen {
     node: NodeId,
     address: SocketAddr,
@@ -86,7 +88,7 @@ struct Seen {
 }
 
 impl Path {
-    /// Watched for as long as somebody holds it.
+    /// Opens a path. It is probed for as long as a reference to it exists.
     pub(super) fn open(node: NodeId, address: SocketAddr, trust: Trust) -> Arc<Self> {
         let seen = Arc::new(Seen {
             node,
@@ -106,7 +108,7 @@ impl Path {
         path
     }
 
-    /// Asks over this path.
+    /// Sends a request over this path.
     pub(super) async fn ask(self: Arc<Self>, kind: Kind, frame: Frame) -> Result<Frame, Failed> {
         let mut client = self.client.clone();
         let began = Instant::now();
@@ -133,7 +135,8 @@ impl Path {
         }
     }
 
-    /// Whether the other end answers over this path within a time. Older versions do not know the question, and answer too.
+    /// Whether the peer responds to a ping within the limit. The error that older versions return
+    /// for a ping counts as a response.
     async fn answers_within(self: &Arc<Self>, limit: Duration) -> bool {
         let ping = Arc::clone(self).ask(Kind::Ping, Frame::default());
         match timeout(limit, ping).await {
@@ -143,7 +146,7 @@ impl Path {
         }
     }
 
-    /// Completes when whoever waits for an answer over this path had better ask over another one, too.
+    /// Completes when the path is suspect, so that the caller should also try another one.
     pub(super) async fn in_doubt(self: Arc<Self>, bytes: usize) {
         let mut pause = LATE;
         loop {
@@ -161,12 +164,12 @@ impl Path {
         }
     }
 
-    /// How it stands; the smaller, the better.
+    /// Returns the state. Better states compare as smaller.
     pub(super) fn standing(&self) -> Standing {
         self.seen.health().standing()
     }
 
-    /// For people.
+    /// Returns the path's status for display.
     pub(super) fn status(&self) -> PathStatus {
         let health = self.seen.health();
         PathStatus {
@@ -188,7 +191,7 @@ impl Path {
     }
 }
 
-/// Looks after a path again and again.
+/// Probes a path periodically.
 async fn watch(path: Weak<Path>) {
     loop {
         let pause = {
@@ -241,7 +244,8 @@ impl Failed {
         use std::error::Error as _;
         let mut why = status.message().to_owned();
         let mut source = status.source();
-        // Who is not let in with its certificate may be with the next connection, which shows a newer one.
+        // An authentication failure is not final: the next connection may present a newer
+        // certificate.
         let answered = source.is_none() && status.code() != tonic::Code::Unauthenticated;
         let mut unsent = false;
         while let Some(inner) = source {
@@ -261,12 +265,12 @@ impl Failed {
     }
 }
 
-/// There was no connection, so nothing was sent.
+/// Error for a failed connection attempt. Nothing was sent.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{0}")]
 struct Unconnected(String);
 
-/// A channel that connects when it is first used, and again after each loss.
+/// Creates a channel that connects lazily and reconnects after each failure.
 fn channel(
     address: SocketAddr,
     trust: Trust,
@@ -293,7 +297,7 @@ fn channel(
             ))))
         }
     });
-    // The connector knows where to go; the name only has to be one.
+    // The connector has the address, so the URI is a placeholder.
     Endpoint::from_static("http://node")
         .http2_keep_alive_interval(SILENCE)
         .keep_alive_timeout(silence)
@@ -303,7 +307,7 @@ fn channel(
         .connect_with_connector_lazy(connector)
 }
 
-/// For one question to somebody who is no member yet, or not ours.
+/// Creates an unmonitored channel for a single request, such as a join.
 pub(super) fn stranger(
     address: SocketAddr,
     name: ServerName<'static>,
@@ -312,7 +316,7 @@ pub(super) fn stranger(
     patient(address, name, config, SILENCE)
 }
 
-/// The same, for a connection that survives this much silence.
+/// Creates an unmonitored channel that tolerates being unresponsive for `silence`.
 pub(super) fn patient(
     address: SocketAddr,
     name: ServerName<'static>,
@@ -346,12 +350,12 @@ async fn dial(address: SocketAddr) -> std::io::Result<TcpStream> {
     }
 }
 
-/// Small messages leave at once, and a dead connection is noticed.
+/// Disables Nagle's algorithm and sets the default TCP user timeout.
 pub(super) fn tune(stream: &TcpStream) -> std::io::Result<()> {
     tune_for(stream, SILENCE)
 }
 
-/// The same, with the silence after which the connection counts as dead.
+/// Disables Nagle's algorithm and sets the TCP user timeout to `silence`.
 pub(super) fn tune_for(stream: &TcpStream, silence: Duration) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     socket2::SockRef::from(stream).set_tcp_user_timeout(Some(silence))

@@ -1,10 +1,10 @@
-//! Lines to the other nodes. A line has a path for each address of its node, in the order in which the node names them;
-//! the first one that works is used. When an answer is late and the path turns out to be silent, the question goes out
-//! over the next one as well, and whichever answer comes first counts: so a network that is lost costs less than the time
-//! after which anybody calls a node silent.
+//! Connections to the other nodes. Each peer has one path per address, in its order of preference,
+//! and the first working path is used. If a response is late and the path is unresponsive, the
+//! request is also sent over the next path and the first response wins. Losing a network therefore
+//! costs less time than the failure detector's timeout.
 //!
-//! What is asked twice is done once: raft's messages change nothing the second time, and calls carry a number by which the
-//! other end knows them again (`server.rs`).
+//! Duplicate requests are harmless: Raft messages are idempotent, and calls carry an id by which
+//! the receiver deduplicates them (`server.rs`).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ use super::{Keyring, PeerAnswer, PeerRequest, Question, convert, tls};
 use crate::raft::{Member, Transport, TransportError};
 use crate::terms::NodeId;
 
-/// All lines to other nodes. Clones share them.
+/// The connections to all peers. Clones share them.
 #[derive(Clone)]
 pub struct Peers {
     inner: Arc<Inner>,
@@ -35,16 +35,17 @@ struct Inner {
     lines: Mutex<BTreeMap<NodeId, Line>>,
 }
 
-/// The line to one node.
+/// The paths to one peer.
 #[derive(Clone)]
 struct Line {
     paths: Vec<Arc<Path>>,
-    /// Paths to addresses that the node had before, at the end of `paths`: it may not know yet that it moved.
+    /// Number of paths at the end of `paths` that lead to previous addresses. The peer may not know
+    /// yet that its addresses changed.
     former: usize,
 }
 
 impl Peers {
-    /// Lines that prove who this node is.
+    /// Creates connections that authenticate with these keys.
     pub fn new(keys: Keyring) -> Self {
         let lines = Mutex::default();
         Self {
@@ -52,7 +53,8 @@ impl Peers {
         }
     }
 
-    /// Makes all connections anew, with the key that this node has now. The old ones are used until the new ones work.
+    /// Re-establishes all connections with this node's current key. The old ones are used until the
+    /// new ones work.
     pub fn renew(&self) {
         let mut lines = self.inner.lines.lock().expect("no panic while held");
         for (id, line) in lines.iter_mut() {
@@ -68,7 +70,7 @@ impl Peers {
         }
     }
 
-    /// Whether nothing goes over connections from before any more.
+    /// Whether the old connections are no longer in use.
     pub fn are_renewed(&self) -> bool {
         let mut lines = self.inner.lines.lock().expect("no panic while held");
         lines.values_mut().all(|line| {
@@ -89,10 +91,10 @@ impl Peers {
         }
     }
 
-    /// Asks another daemon.
+    /// Sends a request to another daemon.
     ///
     /// # Errors
-    /// `Unreachable`: certainly not delivered. `Lost`: perhaps delivered.
+    /// `Unreachable`: definitely not delivered. `Lost`: possibly delivered.
     pub async fn call(
         &self,
         to: NodeId,
@@ -107,10 +109,10 @@ impl Peers {
         })
     }
 
-    /// Asks another daemon by name, and reads the answer that belongs to the question.
+    /// Makes a named call to another daemon and decodes its response.
     ///
     /// # Errors
-    /// Why there is none, in words for a person.
+    /// Returns a human-readable reason.
     pub async fn ask<Q: Question<PeerRequest>>(
         &self,
         to: NodeId,
@@ -124,14 +126,14 @@ impl Peers {
         }
     }
 
-    /// How each node is reached at present: the address in use, or none.
+    /// Returns the address in use for each peer, if any.
     pub fn paths(&self) -> Vec<(NodeId, Option<SocketAddr>)> {
         let lines = self.inner.lines.lock().expect("no panic while held");
         let in_use = |line: &Line| line.in_use().map(|path| path.address);
         lines.iter().map(|(id, line)| (*id, in_use(line))).collect()
     }
 
-    /// Every path to every node.
+    /// Returns the status of all paths to all peers.
     pub fn every_path(&self) -> Vec<PathStatus> {
         let lines = self.inner.lines.lock().expect("no panic while held");
         let mut all = Vec::new();
@@ -146,7 +148,7 @@ impl Peers {
         all
     }
 
-    /// Where other nodes are, before the replicated state says so: from the answer to a join.
+    /// Sets peer addresses, for example from a join response before the replicated state has them.
     pub fn learn(&self, members: impl IntoIterator<Item = (NodeId, Vec<SocketAddr>)>) {
         let mut lines = self.inner.lines.lock().expect("no panic while held");
         for (id, addresses) in members {
@@ -173,7 +175,7 @@ impl Peers {
         Ok(line.clone())
     }
 
-    /// Paths that stay are kept with their connections.
+    /// Builds a peer's paths, keeping the connections of unchanged addresses.
     fn connect(&self, to: NodeId, addresses: &[SocketAddr], before: Option<Line>) -> Line {
         let mut old = before.map(|line| line.paths).unwrap_or_default();
         let trust = self.trust(to);
@@ -185,7 +187,7 @@ impl Peers {
                 None => Path::open(to, *address, trust.clone()),
             });
         }
-        // What never worked is no way to reach anybody.
+        // Drop old paths that are down.
         old.retain(|path| path.standing() < Standing::Down);
         let former = old.len();
         paths.extend(old);
@@ -204,7 +206,8 @@ impl Line {
         matches!(best.standing(), Standing::Up | Standing::Doubted).then_some(best)
     }
 
-    /// A node that answers at one of its new addresses listens at all that it has.
+    /// Drops the old paths once a new one is up, because the peer then listens on all its new
+    /// addresses.
     fn forget_former(&mut self) {
         let now = self.paths.len() - self.former;
         if self.former > 0
@@ -219,7 +222,7 @@ impl Line {
 
     async fn ask(&self, to: NodeId, kind: Kind, frame: Frame) -> Result<Frame, TransportError> {
         let mut order = self.paths.clone();
-        // Stable: of paths that stand alike, the one that the node names first.
+        // A stable sort keeps the peer's order of preference among paths in the same state.
         order.sort_by_key(|path| path.standing());
         let mut order = order.into_iter();
         let bytes = frame.body.len() + frame.data.len();

@@ -1,6 +1,6 @@
-//! The line between the member that hosts the connection to a remote node, and the executor over there. The member calls, and
-//! shows its certificate as it does to other members; the remote node answers with one that says its name. Both ways go
-//! typed words, in order, until either side hangs up.
+//! The connection between a member and the executor on a remote node. The member connects with its
+//! member certificate, and the remote node presents one with its name. Both then send an ordered
+//! stream of typed messages until either side disconnects.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -29,9 +29,9 @@ use crate::executor::{Command, Report};
 use crate::process::names;
 use crate::terms::{CrmExit, NodeId, NodeName, Term};
 
-/// Port on which a remote node listens, if none is given.
+/// The default port of a remote node.
 pub const REMOTE_PORT: u16 = 3121;
-/// Words that wait for a slow line; who has more to say waits.
+/// Capacity of the message queues. A sender blocks when its queue is full.
 const WORDS: usize = 256;
 /// The keepalive interval of an idle connection.
 const KEEPALIVE: Duration = Duration::from_millis(1500);
@@ -39,17 +39,18 @@ const KEEPALIVE: Duration = Duration::from_millis(1500);
 /// TCP's retransmission backoff stretches to about 6.5 s.
 const SILENCE: Duration = Duration::from_secs(8);
 
-/// Which order made a connection. Of two, the remote node obeys the one with the greater stamp: within a term one coordinator
-/// counts its transitions upwards, so that is the newer one.
+/// Identifies the command that opened a connection. A remote node obeys the connection with the
+/// greater stamp, which is the newer one: each term has one DC, and its transition numbers
+/// increase.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 pub struct Stamp {
-    /// Term of the coordinator.
+    /// The DC's term.
     pub term: Term,
-    /// Its transition.
+    /// The transition number.
     pub transition: i64,
-    /// The action in it.
+    /// The action number within the transition.
     pub action: i64,
 }
 
@@ -59,101 +60,102 @@ impl std::fmt::Display for Stamp {
     }
 }
 
-/// What the member says.
+/// A message from the member to the remote node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum ToRemote {
-    /// The first word.
+    /// The first message.
     Hello {
         /// Name of the member.
         host: NodeName,
-        /// Which order made this connection.
+        /// The command that opened this connection.
         stamp: Stamp,
         /// The newest term that the member knows.
         term: Term,
-        /// The authorities that are trusted now, as PEM.
+        /// The currently trusted CAs, as PEM.
         trusted: Vec<String>,
     },
     /// A newer term was seen.
     TermSeen(Term),
-    /// The next order starts a container, which has to find this file on its host.
+    /// The authkey to install on the host, for the container that the next command starts.
     Authkey(String),
-    /// An order for the executor.
+    /// A command for the executor.
     Execute(Box<Command>),
-    /// The pending entry with this ticket is on disk at a majority, or will not be.
+    /// Whether the pending entry with this ticket was committed by a majority.
     Pending(i64, bool),
-    /// Everything up to this number of reports is written: it need not be told again.
+    /// Acknowledges that reports up to this number are committed and need not be resent.
     Taken(u64),
-    /// Say all you know: the document may not have it.
+    /// Requests the full local history, which the CIB may lack.
     Tell,
-    /// Are you there?
+    /// A ping.
     Poke(u64),
-    /// The answer to a tool's request.
+    /// The response to a tool's request.
     Answer(u64, Box<AdminAnswer>),
-    /// Believe these authorities, as PEM, and no others.
+    /// Replaces the trusted CAs, given as PEM.
     Trust(Vec<String>),
-    /// Draw a new key and have it signed.
+    /// Requests a new key and a signing request.
     Renew,
-    /// The certificate for it, as PEM.
+    /// The certificate for the new key, as PEM.
     Certificate(String),
-    /// This connection ends on purpose.
+    /// Closes the connection gracefully.
     Bye {
-        /// The remote node asked for leave: nothing runs there any more.
+        /// Whether the remote node requested a shutdown. No resources run there any more.
         leave: bool,
     },
 }
 
-/// What the remote node says.
+/// A message from the remote node to the member.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum FromRemote {
-    /// It obeys this connection from now on.
+    /// The remote node accepts commands from this connection from now on.
     Welcome {
-        /// Drawn when its daemon started: in another life nothing is known of what ran before.
+        /// The incarnation, chosen at daemon startup. A new incarnation knows nothing of what ran
+        /// before.
         life: u64,
     },
-    /// It obeys somebody with a greater stamp.
+    /// A connection with a greater stamp has taken over.
     Replaced {
-        /// The stamp that it obeys.
+        /// The stamp of that connection.
         by: Stamp,
     },
     /// Results of one step of the executor, in order.
     Reports(u64, Vec<Report>),
-    /// I am.
+    /// The response to a ping.
     Poked(u64),
-    /// A tool on the remote node asks something.
+    /// A request from a tool on the remote node.
     Ask(u64, Caller, Box<AdminRequest>),
-    /// The remote node wants to leave.
+    /// The remote node requests a graceful shutdown.
     Leaving,
-    /// With what it proves itself.
+    /// Describes the remote node's certificate.
     Shows(Shown),
     /// A signing request (DER) for its new key.
     Sign(Vec<u8>),
 }
 
-/// What counts of a remote node's certificate.
+/// The relevant fields of a remote node's certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shown {
-    /// Who signed it, by the SHA-256 of that certificate; none when that one is not believed any more.
+    /// SHA-256 of the issuing CA's certificate; `None` if that CA is no longer trusted.
     pub issuer: Option<String>,
-    /// Until when it is good, in seconds since 1970.
+    /// Expiry in Unix seconds.
     pub until_s: i64,
 }
 
-/// One end of a line. It is cut when both halves of an end are gone, or the other end hangs up.
+/// One end of a connection. It closes when both halves are dropped or the peer disconnects.
 #[derive(Debug)]
 pub struct Line<In, Out> {
-    /// What comes in; an error says why nothing more comes.
+    /// Incoming messages. An error gives the reason why the stream ended.
     pub words: mpsc::Receiver<Result<In, String>>,
-    /// What goes out.
+    /// Outgoing messages.
     pub out: mpsc::Sender<Out>,
 }
 
-/// A line that was opened from outside: the member it belongs to, and its end.
+/// An accepted connection and the member that opened it.
 pub type Incoming = (NodeId, Line<ToRemote, FromRemote>);
 
-/// Calls a remote node.
+/// Connects to a remote node.
 ///
 /// # Errors
-/// Says what happened at each of its addresses.
+/// Lists the error for each of its addresses.
 pub async fn call_remote(
     keys: &Keyring,
     name: &NodeName,
@@ -190,7 +192,8 @@ pub async fn call_remote(
     Err(unreachable(failed.join("; ")))
 }
 
-/// A tool on a remote node of another release waits for an answer to what this one does not know.
+/// Returns an error response for an unknown request from a remote node of another release, so that
+/// the tool does not wait forever.
 fn not_known(word: &serde_json::Value) -> Option<ToRemote> {
     let number = word.get("Ask")?.get(0)?.as_u64()?;
     let answer = AdminAnswer::Failed {
@@ -202,7 +205,8 @@ fn not_known(word: &serde_json::Value) -> Option<ToRemote> {
     Some(ToRemote::Answer(number, Box::new(answer)))
 }
 
-/// The word in a frame, or why there is none. An error: there is one that this release does not know.
+/// Decodes a frame. The outer error holds a message that this release does not know; the inner one
+/// reports a malformed frame.
 fn understand<T: DeserializeOwned>(frame: &Frame) -> Result<Result<T, String>, serde_json::Value> {
     match convert::message(frame) {
         Ok(word) => Ok(Ok(word)),
@@ -213,8 +217,8 @@ fn understand<T: DeserializeOwned>(frame: &Frame) -> Result<Result<T, String>, s
     }
 }
 
-/// Words as they come. Whoever does not take them lets the other end wait. A word of a newer release is skipped; `unknown` may
-/// have an answer to it.
+/// Returns the incoming messages, with backpressure on the peer. Messages from a newer release are
+/// skipped, and `unknown` may provide a response to them.
 fn listen_to<T, Out>(
     mut stream: Streaming<Frame>,
     out: &mpsc::Sender<Out>,
@@ -225,7 +229,7 @@ where
     Out: Send + 'static,
 {
     let (sender, words) = mpsc::channel(WORDS);
-    // The line ends with its owner, whoever listens here.
+    // Hold a weak sender, so that this task does not keep the connection open.
     let out = out.downgrade();
     tokio::spawn(async move {
         loop {
@@ -235,7 +239,7 @@ where
                     Err(strange) => {
                         tracing::warn!("a word of another release is skipped");
                         if let (Some(answer), Some(out)) = (unknown(&strange), out.upgrade()) {
-                            // Who has hung up needs no answer.
+                            // A peer that has disconnected needs no response.
                             let _ = out.send(answer).await;
                         }
                         continue;
@@ -245,7 +249,7 @@ where
                 Err(e) => Err(why(&e)),
             };
             let last = word.is_err();
-            // The receiver is gone: nobody wants this line any more.
+            // Stop after an error, or if the receiver was dropped.
             if sender.send(word).await.is_err() || last {
                 return;
             }
@@ -254,7 +258,7 @@ where
     words
 }
 
-/// The innermost reason: tonic's own words say little.
+/// Returns the root cause, because tonic's own message is uninformative.
 fn why(status: &Status) -> String {
     use std::error::Error as _;
     let mut why = status.message().to_owned();
@@ -267,14 +271,14 @@ fn why(status: &Status) -> String {
         }
         source = inner.source();
     }
-    // HTTP/2 keeps what happened to the connection as a text.
+    // HTTP/2 exposes the connection error only as text.
     match why.contains("close_notify") {
         true => "the other end is gone".into(),
         false => why,
     }
 }
 
-/// What a remote node proves itself with, and whom it believes.
+/// A remote node's credentials and trusted CAs.
 #[derive(Clone)]
 pub struct RemoteKeys {
     inner: Arc<RemoteKeysInner>,
@@ -284,14 +288,14 @@ struct RemoteKeysInner {
     paths: Paths,
     cluster: uuid::Uuid,
     current: Mutex<Current>,
-    /// Drawn, and not signed yet.
+    /// A new key that has no certificate yet.
     new: Mutex<Option<NewKey>>,
 }
 
 struct Current {
     /// Key and certificate, as PEM.
     pair: String,
-    /// Authorities, as PEM.
+    /// The trusted CAs, as PEM.
     trusted: String,
     server: Arc<ServerConfig>,
 }
@@ -300,7 +304,7 @@ impl RemoteKeys {
     /// Reads the files that `systole remote join` wrote.
     ///
     /// # Errors
-    /// Names the file that cannot be read.
+    /// Fails if a file cannot be read.
     pub fn load(paths: &Paths, config: &RemoteConfig) -> Result<Self, Error> {
         let pair = node::read(&paths.data.join("remote.pem"))?;
         let trusted = node::read(&paths.data.join("ca.pem"))?;
@@ -320,10 +324,10 @@ impl RemoteKeys {
         })
     }
 
-    /// Believes whom these authorities sign, from the next connection on.
+    /// Replaces the trusted CAs for new connections.
     ///
     /// # Errors
-    /// Names the file that cannot be written; then nothing has changed.
+    /// Fails without changes if the file cannot be written.
     pub fn trust(&self, pems: &[String]) -> Result<(), Error> {
         let trusted = pems.concat();
         let mut current = self.current();
@@ -336,10 +340,10 @@ impl RemoteKeys {
         Ok(())
     }
 
-    /// Draws a new key; returns the request that is to be signed (DER).
+    /// Generates a new key and returns its signing request (DER).
     ///
     /// # Errors
-    /// Fails when the system has no randomness.
+    /// Fails if the system random number generator is unavailable.
     pub fn draw(&self) -> Result<Vec<u8>, Error> {
         let key = NewKey::create(None)?;
         let request = key.request.clone();
@@ -347,11 +351,11 @@ impl RemoteKeys {
         Ok(request)
     }
 
-    /// Proves itself with the key that was drawn last, from the next connection on.
+    /// Uses the most recently generated key and this certificate for new connections.
     ///
     /// # Errors
-    /// Says that nothing was drawn, that the certificate is not for that key or not from an authority that is believed, or
-    /// which file cannot be written; then nothing has changed.
+    /// Fails without changes if no key was generated, the certificate does not match the key or is
+    /// not from a trusted CA, or the file cannot be written.
     pub fn replace(&self, certificate: &str) -> Result<(), Error> {
         let mut new = self.inner.new.lock().expect("no panic while held");
         let key = new.as_ref();
@@ -369,10 +373,10 @@ impl RemoteKeys {
         Ok(())
     }
 
-    /// With what it proves itself.
+    /// Describes the current certificate.
     ///
     /// # Errors
-    /// Says what cannot be read.
+    /// Fails if the credentials cannot be parsed.
     pub fn shows(&self) -> Result<Shown, Error> {
         let current = self.current();
         let credentials = self.credentials(&current.pair, &current.trusted)?;
@@ -400,10 +404,10 @@ fn server(cluster: uuid::Uuid, pair: &str, trusted: &str) -> Result<Arc<ServerCo
     tls::Credentials::of_remote(cluster, pair, trusted)?.server(true)
 }
 
-/// Listens for members. Everybody else is hung up on before a word is read.
+/// Listens for members. Other clients are disconnected before any message is read.
 ///
 /// # Errors
-/// Names the address that cannot be listened on.
+/// Fails if an address cannot be bound.
 pub async fn serve_remote(
     addresses: &[SocketAddr],
     keys: RemoteKeys,
@@ -433,7 +437,7 @@ pub async fn serve_remote(
     let mut stopping = stopped;
     tokio::spawn(async move {
         let end = async move {
-            // An error means that the door was dropped, which is the same.
+            // An error means that the listener was dropped, which also means stop.
             let _ = stopping.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()
@@ -449,7 +453,8 @@ pub async fn serve_remote(
     Ok(Listening::at(bound, stop))
 }
 
-/// Only a member's certificate opens this door: other remote nodes have one of the same authority.
+/// Performs the handshake and requires a member certificate. Other remote nodes have certificates
+/// from the same CA.
 async fn greet(stream: TcpStream, config: Arc<ServerConfig>) -> std::io::Result<Connection> {
     path::tune_for(&stream, SILENCE)?;
     let stream = TlsAcceptor::from(config).accept(stream).await?;
@@ -493,7 +498,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_of_another_release_does_not_end_the_line() {
+    fn unknown_message_does_not_close_the_connection() {
         let frame = |body: &str| Frame {
             body: body.as_bytes().to_vec(),
             ..Frame::default()

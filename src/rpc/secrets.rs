@@ -1,47 +1,48 @@
-//! Secrets of resources on their way to all members. Each keeps them in files that only root may read (`process::secrets`), and
-//! the replicated state never has them.
+//! Distribution of resource secrets to all members. Each stores them in files readable only by root
+//! (`process::secrets`). They are never part of the replicated state.
 
 use serde::{Deserialize, Serialize};
 
 use crate::process::secrets::Secret;
 
-/// The name of the request, between nodes and from tools.
+/// The call name, for both peers and tools.
 pub const SECRETS: &str = "secrets";
 
-/// What a node is asked, and a tool asks of all.
+/// A request to one node, or from a tool to all nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SecretAsk {
-    /// Keep this one.
+    /// Stores a secret.
     Keep(Secret),
-    /// Forget it.
+    /// Deletes a secret.
     Forget {
         /// The resource.
         rsc: String,
         /// The parameter.
         param: String,
     },
-    /// Those of these that are newer there; answered by a list of `Secret`. Only nodes ask it.
+    /// Requests the listed secrets for which the receiver has a newer value. The response is a list
+    /// of `Secret`. Sent only by nodes.
     Newer(Vec<KnownSecret>),
 }
 
-/// What a node has of a secret that the configuration speaks of.
+/// A node's version of a secret that the configuration references.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownSecret {
     /// The resource.
     pub rsc: String,
     /// The parameter.
     pub param: String,
-    /// When its value was set, in milliseconds since 1970; none if it has no value.
+    /// When the value was set, in Unix milliseconds; `None` if the node has no value.
     pub since_ms: Option<i64>,
 }
 
-/// What came of it on one member.
+/// The result on one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretTold {
     /// The member.
     pub node: String,
-    /// It was not reached.
+    /// Whether the member was unreachable.
     pub away: bool,
-    /// Why it has not done it; none if it has.
+    /// The error; `None` on success.
     pub why: Option<String>,
 }

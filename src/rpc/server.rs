@@ -1,4 +1,4 @@
-//! The door for peers: TLS first, then who it is, then what they want.
+//! The peer listener: TLS handshake, authentication and request dispatch.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -32,22 +32,23 @@ use crate::process::cannot_listen;
 use crate::raft::Raft;
 use crate::terms::NodeId;
 
-/// A handshake must be over within this time.
+/// The handshake timeout.
 const HANDSHAKE: Duration = Duration::from_secs(5);
-/// Handshakes at one time. The oldest gives way to one more: a member's is over in a moment, and those who connect and say
-/// nothing must not keep it waiting.
+/// Maximum number of concurrent handshakes. A new one evicts the oldest: a member's handshake is
+/// quick, and idle connections must not block it.
 pub(super) const HANDSHAKES: usize = 256;
-/// A connection on which nothing is heard for so long, not even an answer to a ping, leads nowhere any more: a machine that
-/// lost power does not hang up.
+/// Keepalive interval and timeout for detecting dead connections. A machine that loses power does
+/// not close them.
 const DEAD: Duration = Duration::from_secs(20);
-/// Between two attempts to listen on an address that is not there.
+/// Retry interval for binding an unavailable address.
 const AGAIN: Duration = Duration::from_secs(2);
-/// Calls that are known again. A second copy comes within the time that a kernel tries to send it, which is seconds.
+/// Number of recent calls kept for deduplication. A duplicate arrives within the kernel's
+/// retransmission time, which is seconds.
 const CALLS: usize = 1024;
 
-/// The door is open for as long as this lives.
+/// A listener handle. Dropping it stops the listener.
 pub struct Listening {
-    /// Where, with the ports that were chosen.
+    /// The bound addresses, with their actual ports.
     pub addresses: Vec<SocketAddr>,
     stop: watch::Sender<bool>,
 }
@@ -64,11 +65,11 @@ impl Drop for Listening {
     }
 }
 
-/// Opens the door, at all addresses that are wanted at present. One that is not there yet is tried again and again: a card
-/// that is missing must not keep the node from being reached by another one.
+/// Listens on the currently configured addresses. Unavailable ones are retried, so that a missing
+/// interface does not make the node unreachable on the others.
 ///
 /// # Errors
-/// Names the addresses when none of them can be listened on.
+/// Fails if none of the addresses can be bound.
 pub async fn serve(
     wanted: watch::Receiver<Vec<SocketAddr>>,
     keys: &Keyring,
@@ -109,7 +110,7 @@ pub async fn serve(
     let mut stopping = stopped;
     tokio::spawn(async move {
         let end = async move {
-            // An error means that the door was dropped, which is the same.
+            // An error means that the listener was dropped, which also means stop.
             let _ = stopping.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()
@@ -130,19 +131,19 @@ pub async fn serve(
     })
 }
 
-/// Where this node listens.
+/// This node's listening sockets.
 struct Entrances {
     keys: Keyring,
     places: Places,
     streams: mpsc::Sender<std::io::Result<Connection>>,
     stopped: watch::Receiver<bool>,
     open: BTreeMap<SocketAddr, AbortHandle>,
-    /// Addresses that can't be listened on, and why.
+    /// Addresses that could not be bound, with the error.
     told: BTreeMap<SocketAddr, String>,
 }
 
 impl Entrances {
-    /// Connections that were accepted at an address outlive its being listened on.
+    /// Opens and closes listeners to match `wanted`. Accepted connections outlive their listener.
     fn adjust(&mut self, wanted: &[SocketAddr]) {
         self.open.retain(|address, entrance| {
             let stays = wanted.contains(address);
@@ -184,7 +185,7 @@ impl Entrances {
 
     async fn keep(mut self, mut wanted: watch::Receiver<Vec<SocketAddr>>) {
         let mut stopped = self.stopped.clone();
-        // When nobody can want anything else any more, what is open stays open.
+        // Once the sender is dropped, the addresses are fixed and the listeners stay open.
         let mut fixed = false;
         loop {
             let missing = !self.told.is_empty();
@@ -205,7 +206,7 @@ fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     TcpListener::from_std(listener)
 }
 
-/// Takes connections until it is stopped, and hands on those that `greet` lets in.
+/// Accepts connections until stopped, and forwards those that `greet` admits.
 pub(super) async fn accept<Greeting>(
     listener: TcpListener,
     greet: impl Fn(TcpStream) -> Greeting,
@@ -223,7 +224,7 @@ pub(super) async fn accept<Greeting>(
         let (stream, from) = match accepted {
             Ok(accepted) => accepted,
             Err(e) => {
-                // Out of file descriptors, for instance: trying again at once would only burn time.
+                // For example, out of file descriptors. Back off instead of spinning.
                 tracing::warn!("failed to accept a connection: {e}");
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
@@ -239,7 +240,7 @@ pub(super) async fn accept<Greeting>(
         let greeting = tokio::spawn(async move {
             match tokio::time::timeout(HANDSHAKE, greeting).await {
                 Ok(Ok(connection)) => {
-                    // Nobody takes it: the daemon is stopping.
+                    // Sending fails only when the daemon is stopping.
                     let _ = streams.send(Ok(connection)).await;
                 }
                 Ok(Err(e)) => {
@@ -257,7 +258,8 @@ async fn greet(stream: TcpStream, keys: Keyring, places: Places) -> std::io::Res
     let stream = TlsAcceptor::from(keys.server(false)).accept(stream).await?;
     let (_, session) = stream.get_ref();
     let certificate = session.peer_certificates().and_then(<[_]>::first);
-    // One with an old certificate is told so by [`Door::member`]; here it could only be hung up on.
+    // A superseded certificate is rejected by [`Door::member`], which can return a reason. Here we
+    // could only disconnect.
     let member = certificate.map(|it| keys.shown(it)).transpose()?;
     let stranger = match member {
         Some(_) => None,
@@ -270,31 +272,31 @@ async fn greet(stream: TcpStream, keys: Keyring, places: Places) -> std::io::Res
     })
 }
 
-/// A connection whose other end is known.
+/// A connection that has completed its handshake.
 pub(super) struct Connection {
     stream: TlsStream<TcpStream>,
     member: Option<(NodeId, u64)>,
-    /// What is left to one that shows no certificate.
+    /// The remaining budget of an unauthenticated peer.
     stranger: Option<Stranger>,
 }
 
-/// Who is at the other end.
+/// The identity of the peer.
 #[derive(Clone)]
 pub(super) struct From {
-    /// With which of its certificates; none for a node that wants to join.
+    /// Node id and certificate generation; `None` for a joining node.
     member: Option<(NodeId, u64)>,
     stranger: Option<Question>,
 }
 
 impl From {
-    /// The member.
+    /// Returns the peer's node id, if it is a member.
     pub(super) fn member(&self) -> Option<NodeId> {
         self.member.map(|(node, _)| node)
     }
 }
 
 impl Connection {
-    /// One at whose other end a member is, with this of its certificates.
+    /// Creates a connection from a member with this node id and certificate generation.
     pub(super) fn of(stream: TlsStream<TcpStream>, member: (NodeId, u64)) -> Self {
         Self {
             stream,
@@ -363,11 +365,11 @@ struct Door {
     calls: Mutex<Calls>,
 }
 
-/// What becomes of a call.
+/// The shared result of a call.
 type Done = Shared<BoxFuture<'static, Result<PeerAnswer, String>>>;
 
-/// The newest calls by who asked and their numbers. One that arrives again, over another path, is answered as the first
-/// was, and not done again.
+/// Recent calls by caller and call id. A duplicate that arrives over another path gets the same
+/// response and is not executed again.
 #[derive(Default)]
 struct Calls {
     done: BTreeMap<(NodeId, Bytes), Done>,
@@ -396,7 +398,7 @@ impl Calls {
 }
 
 impl Door {
-    /// The member at the other end. One that was removed is shut out here, on every path.
+    /// Authenticates the peer as a member. Removed nodes are rejected here, on every path.
     fn member(&self, request: &Request<Frame>) -> Result<NodeId, Status> {
         let from = request.extensions().get::<From>();
         let from = from.and_then(|from| from.member);
@@ -430,7 +432,7 @@ impl Peer for Door {
         let wanted: PeerRequest = convert::message(request.get_ref())?;
         let service = Arc::clone(&self.service);
         let act = move || {
-            // Goes on although the other end may hang up: what was ordered is done or refused as a whole.
+            // Spawn the handler so that a disconnect cannot cancel a command halfway.
             let answer = tokio::spawn(async move { service.peer(from, wanted).await });
             let answer = async move { answer.await.map_err(|e| e.to_string()) };
             answer.boxed().shared()

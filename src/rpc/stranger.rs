@@ -1,5 +1,6 @@
-//! Whoever shows no certificate may do one thing: ask once to be let in. That takes little, so little is all there is: bytes,
-//! time, and places for those who are there at once. Members share nothing of it.
+//! Limits for unauthenticated peers. A peer without a certificate may send one join request, so its
+//! bytes, time and concurrent connections are tightly bounded. Members do not count against these
+//! limits.
 
 use std::io;
 use std::pin::Pin;
@@ -11,16 +12,16 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep};
 
-/// So many are let speak at one time; more wait.
+/// Maximum number of concurrent unauthenticated connections. Further ones wait.
 const PLACES: usize = 16;
-/// All that is read from one of them. What a machine says that wants to join has some 1,500.
+/// Maximum number of bytes read per connection. A join request has about 1,500.
 const BYTES: usize = 64 << 10;
-/// Within this time it has to have asked.
+/// Time allowed for sending the request.
 const TO_ASK: Duration = Duration::from_secs(10);
-/// The answer waits for a write and for a majority's word, each of which may take 20 s.
+/// Time allowed for the response, which waits for a write and a quorum read of up to 20 s each.
 const TO_HEAR: Duration = Duration::from_secs(45);
 
-/// The places.
+/// The connection slots for unauthenticated peers.
 #[derive(Clone)]
 pub(super) struct Places(Arc<Semaphore>);
 
@@ -29,7 +30,7 @@ impl Places {
         Self(Arc::new(Semaphore::new(PLACES)))
     }
 
-    /// A place, as soon as one is free.
+    /// Waits for a free slot.
     pub(super) async fn take(&self) -> io::Result<Stranger> {
         let place = Arc::clone(&self.0).acquire_owned().await;
         Ok(Stranger {
@@ -42,23 +43,24 @@ impl Places {
     }
 }
 
-/// One of them, for as long as its connection lasts.
+/// The budget of one unauthenticated connection.
 pub(super) struct Stranger {
     left: usize,
     end: Pin<Box<Sleep>>,
-    /// It has the time for that.
+    /// Whether the deadline was extended for the response.
     is_answered: bool,
     asked: Arc<AtomicBool>,
     _place: OwnedSemaphorePermit,
 }
 
 impl Stranger {
-    /// What its requests know of it.
+    /// Returns the handle through which requests are limited to one.
     pub(super) fn question(&self) -> Question {
         Question(Arc::clone(&self.asked))
     }
 
-    /// Asked before each read and write, so that the end is noticed when nothing else happens.
+    /// Checks the deadline. Called before each read and write, so that it also fires on an idle
+    /// connection.
     pub(super) fn in_time(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         while self.end.as_mut().poll(cx) == Poll::Ready(()) {
             if self.is_answered || !self.asked.load(Ordering::Acquire) {
@@ -71,7 +73,7 @@ impl Stranger {
         Ok(())
     }
 
-    /// So much more was read.
+    /// Charges bytes read against the budget.
     pub(super) fn spend(&mut self, bytes: usize) -> io::Result<()> {
         self.left = self.left.checked_sub(bytes).ok_or_else(|| {
             io::Error::other("it shows no certificate, and says more than who asks to be let in")
@@ -80,12 +82,12 @@ impl Stranger {
     }
 }
 
-/// Whether it has asked.
+/// Tracks whether the connection has sent its request.
 #[derive(Clone)]
 pub(super) struct Question(Arc<AtomicBool>);
 
 impl Question {
-    /// True the first time.
+    /// Returns true only on the first call.
     pub(super) fn ask(&self) -> bool {
         !self.0.swap(true, Ordering::AcqRel)
     }

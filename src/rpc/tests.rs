@@ -1,4 +1,5 @@
-//! Real TLS on loopback: founding, joining by token, writing through each node, certificates of others.
+//! Tests with real TLS on loopback: bootstrap, joining by token, writes through each node, and
+//! foreign certificates.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use crate::raft::{MemberRole, Raft, TransportError};
 use crate::terms::NodeName;
 use crate::xml::Element;
 
-/// A daemon with nothing but this room and raft.
+/// A daemon with only RPC and Raft.
 struct Node {
     raft: Raft,
     peers: Peers,
@@ -162,7 +163,7 @@ fn joining(token: Token, name: &str) -> Joining {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_member_inherits_the_timing_profile() {
+async fn new_member_inherits_the_timing_profile() {
     let (dir, paths) = directory();
     let founding = Founding {
         cluster_name: "demo".into(),
@@ -186,7 +187,7 @@ async fn a_new_member_inherits_the_timing_profile() {
 async fn joined(member: &Node, name: &str, role: MemberRole) -> Node {
     let (dir, paths) = directory();
     let token = token(member, role).await;
-    // As it goes from one terminal to the other.
+    // Round-trip the token through its text form.
     let token = token.to_string().parse().expect("the same");
     join(&paths, joining(token, name)).await.expect("let in");
     let node = start(dir, paths).await;
@@ -224,10 +225,10 @@ fn query() -> AdminRequest {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_nodes_join_over_tls_and_tools_speak_to_each() {
+async fn three_nodes_join_over_tls_and_serve_tools() {
     let first = founded().await;
     let second = joined(&first, "n2", MemberRole::Voter).await;
-    // Any member can hand out tokens and let others in.
+    // Any member can issue tokens and admit nodes.
     let third = joined(&second, "n3", MemberRole::Witness).await;
     assert!(second.paths.data.join("ca.key").exists());
     assert!(
@@ -296,7 +297,8 @@ async fn three_nodes_join_over_tls_and_tools_speak_to_each() {
     let answer = first.peers.call(NodeId(2), &who).await.expect("reached");
     assert_eq!(answer, PeerAnswer::Json(serde_json::json!({ "from": 1 })));
 
-    // Hand over through any node, then take a node out: its certificate no longer opens the door.
+    // Transfer leadership through any node, then remove a node: its certificate is no longer
+    // accepted.
     let caller = Caller {
         uid: 0,
         user: "root".into(),
@@ -339,7 +341,7 @@ async fn three_nodes_join_over_tls_and_tools_speak_to_each() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bad_tokens_and_foreign_certificates_are_refused_with_the_reason() {
+async fn bad_tokens_and_foreign_certificates_are_rejected_with_reason() {
     let first = founded().await;
     let other = founded().await;
     let (_dir, paths) = directory();
@@ -359,7 +361,7 @@ async fn bad_tokens_and_foreign_certificates_are_refused_with_the_reason() {
     .await;
     assert!(text.contains("does not know the token"), "{text}");
     assert_eq!(exit, CrmExit::INSUFFICIENT_PRIV);
-    // How old a token is, the cluster says, whatever stands in it and whatever the time is here.
+    // The cluster decides expiry, regardless of the token's content and the local clock.
     let authority = first.common.ca_fingerprint();
     let old = make_token(&first.raft, &authority, (MemberRole::Voter, None), 0).await;
     let mut old = old.expect("handed out");
@@ -415,7 +417,7 @@ async fn bad_tokens_and_foreign_certificates_are_refused_with_the_reason() {
         "{taken}"
     );
 
-    // A node of another cluster gets nowhere, from either side.
+    // A node of another cluster is rejected in both directions.
     other
         .peers
         .learn([(NodeId(9), first.common.config.addresses.clone())]);
@@ -436,7 +438,7 @@ async fn bad_tokens_and_foreign_certificates_are_refused_with_the_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tools_hear_of_changes_and_of_a_missing_daemon() {
+async fn client_receives_changes_and_reports_missing_daemon() {
     use futures_util::StreamExt as _;
     let node = founded().await;
     let mut tool = Client::connect(&node.paths.socket).await.expect("listens");
@@ -463,7 +465,7 @@ async fn tools_hear_of_changes_and_of_a_missing_daemon() {
 }
 
 #[test]
-fn only_administrators_and_users_with_acls_are_let_in() {
+fn only_administrators_and_acl_users_are_authorized() {
     let caller = |user: &str, admin| Caller {
         uid: 1000,
         user: user.into(),

@@ -1,5 +1,5 @@
-//! Keys, certificates and TLS configurations. A cluster is its own certificate authority; a node's
-//! certificate says which node of which cluster it is, and nothing else is believed about a peer.
+//! Keys, certificates and TLS configurations. Each cluster is its own CA. A node's certificate
+//! states its cluster and node id, and is the only trusted source of a peer's identity.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::Error;
 use crate::clock;
 use crate::terms::{DateTime, NodeId, NodeName};
 
-/// Who this node is, with proof.
+/// This node's identity, key, certificate and trusted CAs.
 pub(super) struct Credentials {
     /// The cluster.
     pub(super) cluster: Uuid,
@@ -34,7 +34,7 @@ impl std::fmt::Debug for Credentials {
     }
 }
 
-/// SHA-256 as text.
+/// Returns the SHA-256 in hex.
 pub(super) fn fingerprint(bytes: &[u8]) -> String {
     let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
     digest
@@ -54,47 +54,48 @@ pub(super) fn cluster_name(cluster: Uuid) -> String {
     format!("{cluster}.systole")
 }
 
-/// The name in a certificate that says which of a node's certificates it is.
+/// The certificate name that encodes its generation.
 pub(super) fn generation_name(cluster: Uuid, generation: u64) -> String {
     format!("generation-{generation}.{cluster}.systole")
 }
 
-/// The name in the certificate of a remote node. Its own name may hold what a host's name may not, so it is hashed. There is
-/// no name of the cluster beside it: a remote node is no member, and nobody may take it for one.
+/// The name in a remote node's certificate. The node name is hashed because it may not be a valid
+/// host name. The certificate omits the cluster name, so that a remote node cannot pass as a
+/// member.
 pub(super) fn remote_name(cluster: Uuid, name: &NodeName) -> String {
     let digest = fingerprint(name.as_str().as_bytes());
     format!("remote-{}.{cluster}.systole", &digest[..40])
 }
 
-/// Accepts this remote node alone.
+/// Returns the server name that matches only this remote node.
 pub(super) fn this_remote(cluster: Uuid, name: &NodeName) -> ServerName<'static> {
     ServerName::try_from(remote_name(cluster, name)).expect("a UUID and a digest are DNS labels")
 }
 
-/// Accepts any node of the cluster.
+/// Returns the server name that matches any node of the cluster.
 pub fn any_node(cluster: Uuid) -> ServerName<'static> {
     ServerName::try_from(cluster_name(cluster)).expect("a UUID is a DNS label")
 }
 
-/// Accepts this node alone.
+/// Returns the server name that matches only this node.
 pub fn this_node(cluster: Uuid, node: NodeId) -> ServerName<'static> {
     ServerName::try_from(node_name(cluster, node)).expect("a UUID and a number are DNS labels")
 }
 
-/// What stands in a certificate.
+/// The fields of a certificate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Facts {
-    /// Whose it is; none for an authority's.
+    /// The node id; `None` for a CA certificate.
     pub node: Option<NodeId>,
-    /// Which of the node's certificates it is; 0 for one from before there was a second.
+    /// The certificate generation; 0 for a certificate that predates generations.
     pub generation: u64,
     /// SHA-256 of the public key.
     pub key: String,
-    /// Until when it is good, in seconds since 1970.
+    /// Expiry in Unix seconds.
     pub until_s: i64,
 }
 
-/// Reads a certificate. Only for those that TLS has verified, or that are our own.
+/// Parses a certificate. Use only on TLS-verified certificates or our own.
 pub(super) fn facts(der: &[u8]) -> Option<Facts> {
     use x509_parser::extensions::GeneralName;
     let (_, parsed) = x509_parser::parse_x509_certificate(der).ok()?;
@@ -125,7 +126,7 @@ pub(super) fn node_of(der: &[u8]) -> Option<NodeId> {
     facts(der)?.node
 }
 
-/// Whether an authority's certificate has the name that a certificate has for who signed it.
+/// Whether the certificate's issuer name equals the CA's subject name.
 fn is_signed_by(der: &[u8], ca: &[u8]) -> bool {
     let own = x509_parser::parse_x509_certificate(der);
     let ca = x509_parser::parse_x509_certificate(ca);
@@ -133,15 +134,15 @@ fn is_signed_by(der: &[u8], ca: &[u8]) -> bool {
 }
 
 impl Credentials {
-    /// Reads the node's files.
+    /// Loads the node's key and certificate files.
     ///
     /// # Errors
-    /// Names the file that cannot be read.
+    /// Fails if a file cannot be read.
     pub(super) fn load(dir: &Path, cluster: Uuid, node: NodeId) -> Result<Self, Error> {
         let read = |name: &str| super::node::read(&dir.join(name));
         let trusted = certificates(&read("ca.pem")?)?;
         let mut pair = read("node.pem")?;
-        // A key in `node.pem` is newer than one beside it.
+        // A key in `node.pem` takes precedence over `node.key`.
         if !pair.contains("PRIVATE KEY") {
             pair.push_str(&read("node.key")?);
         }
@@ -171,15 +172,15 @@ impl Credentials {
         })
     }
 
-    /// A remote node, which has no id.
+    /// Parses the credentials of a remote node, which has no node id.
     ///
     /// # Errors
-    /// Says what cannot be read.
+    /// Fails if the PEM data is invalid.
     pub(super) fn of_remote(cluster: Uuid, pair: &str, trusted: &str) -> Result<Self, Error> {
         Self::parse(cluster, NodeId(0), pair, certificates(trusted)?)
     }
 
-    /// The same node with another key and certificate.
+    /// Returns the same node's credentials with a different key and certificate.
     pub(super) fn of(
         before: &Self,
         pair: &str,
@@ -188,7 +189,7 @@ impl Credentials {
         Self::parse(before.cluster, before.node, pair, trusted)
     }
 
-    /// The same node, which believes others.
+    /// Returns the same credentials with different trusted CAs.
     pub(super) fn with_trusted(&self, trusted: Vec<CertificateDer<'static>>) -> Self {
         Self {
             cluster: self.cluster,
@@ -204,22 +205,22 @@ impl Credentials {
         &self.certificate
     }
 
-    /// Whom it believes.
+    /// Returns the trusted CAs.
     pub(super) fn trusted(&self) -> &[CertificateDer<'static>] {
         &self.trusted
     }
 
-    /// Who signed its certificate.
+    /// Returns the trusted CA that issued the node's certificate.
     pub(super) fn issuer(&self) -> Option<&CertificateDer<'static>> {
         let mut all = self.trusted.iter();
         all.find(|ca| is_signed_by(&self.certificate, ca))
     }
 
-    /// For connections that come in. A node without certificate is let in only to show its join token;
-    /// with `strict`, not even that.
+    /// Returns the TLS configuration for incoming connections. Unless `strict`, clients without a
+    /// certificate are accepted so that they can present a join token.
     ///
     /// # Errors
-    /// Fails when the files do not fit each other.
+    /// Fails if the key and certificates are inconsistent.
     pub(super) fn server(&self, strict: bool) -> Result<Arc<ServerConfig>, Error> {
         let verifier = WebPkiClientVerifier::builder_with_provider(self.roots()?, provider());
         let verifier = if strict {
@@ -238,10 +239,11 @@ impl Credentials {
         Ok(Arc::new(config))
     }
 
-    /// For connections to other nodes, which `verifier` believes or not.
+    /// Returns the TLS configuration for connections to other nodes, which `verifier`
+    /// authenticates.
     ///
     /// # Errors
-    /// Fails when the files do not fit each other.
+    /// Fails if the key and certificates are inconsistent.
     pub(super) fn client(
         &self,
         verifier: Arc<dyn ServerCertVerifier>,
@@ -257,7 +259,7 @@ impl Credentials {
         Ok(Arc::new(config))
     }
 
-    /// The authority goes along, so that a joining node can check it against its token.
+    /// Returns the chain including the CA, so that a joining node can check it against its token.
     fn chain(&self) -> Vec<CertificateDer<'static>> {
         let mut chain = vec![self.certificate.clone()];
         chain.extend(self.issuer().cloned());
@@ -269,10 +271,10 @@ impl Credentials {
     }
 }
 
-/// Certificates of authorities, to verify others with.
+/// Builds a root store from CA certificates.
 ///
 /// # Errors
-/// Fails when one of them is no authority's.
+/// Fails if a certificate is not a valid trust anchor.
 pub(super) fn roots(
     trusted: impl IntoIterator<Item = CertificateDer<'static>>,
 ) -> Result<Arc<RootCertStore>, Error> {
@@ -283,19 +285,20 @@ pub(super) fn roots(
     Ok(Arc::new(roots))
 }
 
-/// For a node that has only a token: the other end must present an authority with this fingerprint and
-/// a certificate of it.
+/// Returns the TLS configuration for a node that has only a token. The server must present a CA
+/// with this fingerprint and a certificate issued by it.
 ///
 /// # Errors
-/// Fails when TLS cannot be set up at all.
+/// Fails if TLS cannot be initialized.
 pub(super) fn pinned(ca_fingerprint: String) -> Result<Arc<ClientConfig>, Error> {
     asking(Some(ca_fingerprint))
 }
 
-/// For a node that has only a code, and believes what is proven by that: anybody may be at the other end.
+/// Returns a TLS configuration that accepts any server, for a node that authenticates the exchange
+/// with a join code.
 ///
 /// # Errors
-/// Fails when TLS cannot be set up at all.
+/// Fails if TLS cannot be initialized.
 pub(super) fn anyone() -> Result<Arc<ClientConfig>, Error> {
     asking(None)
 }
@@ -312,7 +315,7 @@ fn asking(ca_fingerprint: Option<String>) -> Result<Arc<ClientConfig>, Error> {
     Ok(Arc::new(config))
 }
 
-/// Believes every certificate, for who proves itself in another way.
+/// Returns a verifier that accepts any certificate, for peers that authenticate by other means.
 pub(super) fn anybody() -> Arc<dyn ServerCertVerifier> {
     Arc::new(Pinned {
         ca_fingerprint: None,
@@ -374,7 +377,7 @@ impl ServerCertVerifier for Pinned {
     }
 }
 
-/// What a failed handshake means, in words for the operator.
+/// Explains a failed handshake to the operator.
 pub(super) fn explain(e: &std::io::Error) -> String {
     use rustls::CertificateError as Wrong;
     let tls = e
@@ -416,7 +419,7 @@ pub(super) fn explain(e: &std::io::Error) -> String {
     }
 }
 
-/// Certificates are good or not by the clock of whoever looks at them.
+/// Returns a hint with the local time, on which certificate validity depends.
 pub(super) fn by_clock(now_s: i64) -> String {
     let now = DateTime::from_epoch(now_s);
     format!("by this machine's clock, which says {now}: is that right?")
@@ -426,7 +429,7 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// The private key in a text.
+/// Parses the private key in a PEM text.
 pub(super) fn private_key(pem: &str) -> Result<PrivateKeyDer<'static>, Error> {
     let key = PrivateKeyDer::from_pem_slice(pem.as_bytes());
     key.map_err(|e| Error::Tls(format!("failed to read the node's key: {e}")))
@@ -438,7 +441,7 @@ pub(super) fn certificate(pem: &[u8], what: &str) -> Result<CertificateDer<'stat
         .map_err(|e| Error::Tls(format!("failed to read {what}: {e}")))
 }
 
-/// All certificates in a text.
+/// Parses all certificates in a PEM text.
 pub(super) fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     match all {
@@ -448,10 +451,10 @@ pub(super) fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, Er
     }
 }
 
-/// A certificate from PEM.
+/// Parses a certificate from PEM.
 ///
 /// # Errors
-/// Says that it is none.
+/// Fails if the text contains no certificate.
 pub fn certificate_of(pem: &str) -> Result<CertificateDer<'static>, Error> {
     certificate(pem.as_bytes(), "a certificate")
 }

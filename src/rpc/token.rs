@@ -1,4 +1,4 @@
-//! A join token: where the cluster is, which authority it must show, and a secret that lets one node in.
+//! Join tokens: the cluster's addresses, its CA fingerprint, and a secret that admits one node.
 
 use std::net::SocketAddr;
 use std::str::FromStr;
@@ -11,30 +11,30 @@ use uuid::Uuid;
 use super::Error;
 use crate::raft::{Member, State};
 
-/// Every token begins so.
+/// The prefix of every token.
 const PREFIX: &str = "systole1.";
 
-/// What is inside.
+/// The contents of a join token.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
     /// The cluster.
     #[serde(rename = "c")]
     pub cluster: Uuid,
-    /// SHA-256 of the authority's certificate.
+    /// SHA-256 of the CA certificate.
     #[serde(rename = "f")]
     pub ca_fingerprint: String,
-    /// Lets one node in.
+    /// The secret, which admits one node.
     #[serde(rename = "s")]
     pub secret: String,
-    /// Members that can sign.
+    /// Addresses of the members that can sign certificates.
     #[serde(rename = "a")]
     pub addresses: Vec<SocketAddr>,
-    /// Seconds since 1970.
+    /// Expiry in Unix seconds.
     #[serde(rename = "e")]
     pub expires_s: i64,
 }
 
-/// The secret is not for logs.
+/// Omits the secret, to keep it out of logs.
 impl std::fmt::Debug for Token {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Token({}, {:?})", self.cluster, self.addresses)
@@ -42,9 +42,9 @@ impl std::fmt::Debug for Token {
 }
 
 impl Token {
-    /// One without a secret, for a cluster as it is.
+    /// Creates a token for the current members, with an empty secret.
     pub(super) fn open(state: &State, ca_fingerprint: &str, expires_s: i64) -> Result<Self, Error> {
-        // Witnesses have no key to sign with.
+        // Witnesses do not have the CA key.
         let signs = |member: &&Member| member.role.runs_resources();
         let addresses = state.members.values().filter(signs);
         Ok(Self {
@@ -58,12 +58,12 @@ impl Token {
         })
     }
 
-    /// What the cluster remembers of it.
+    /// Returns the hash of a secret, which is all that the cluster stores.
     pub fn hash(secret: &str) -> String {
         super::tls::fingerprint(secret.as_bytes())
     }
 
-    /// A secret that nobody can guess.
+    /// Generates a random secret.
     pub(super) fn draw_secret() -> String {
         format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple())
     }

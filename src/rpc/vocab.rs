@@ -1,4 +1,4 @@
-//! What nodes and tools ask, and what they are told.
+//! Request and response types for peers and tools.
 
 use std::net::SocketAddr;
 
@@ -13,72 +13,74 @@ use crate::raft::{Answer, HistoryEntry, Member, MemberRole, Trial};
 use crate::terms::{CrmExit, NodeId, NodeName, Term, TransitionKey};
 use crate::{executor, fencer};
 
-/// What one daemon asks another. Raft's own messages and joins do not come this way.
+/// A request between daemons. Raft messages and joins use separate RPCs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum PeerRequest {
-    /// An order for the executor over there. Taken or refused; its result goes to the CIB.
+    /// A command for the peer's executor. The response only accepts or rejects it; the result is
+    /// written to the CIB.
     Execute {
-        /// The life of the node that it is for, as presence knows it.
+        /// The incarnation of the target node, as known to the failure detector.
         life: u64,
-        /// The order.
+        /// The command.
         command: executor::Command,
-        /// The remote node for which it is; the node over there holds the connection to it.
+        /// The remote node that the command is for, if the peer hosts its connection.
         #[serde(default)]
         remote: Option<NodeName>,
     },
-    /// For the coordinator: an action of its graph will not be carried out, and nothing will be written of it.
+    /// Tells the DC that an action of its graph will not be executed and that no result will be
+    /// written.
     NotDone {
         /// The action.
         key: TransitionKey,
-        /// Who says so, and why.
+        /// The reporting component and the reason.
         why: String,
     },
-    /// Fencers among themselves.
+    /// A message between fencers.
     Fencer(fencer::Message),
-    /// Have a node fenced by the fencer over there; answered when it is over.
+    /// Asks the peer's fencer to fence a node. The response is sent on completion.
     Fence(fencer::Request),
-    /// Hand over leadership to this node, or to anyone.
+    /// Transfers leadership to this node, or to any node.
     StepDown(Option<NodeId>),
-    /// Stop the daemon over there; its resources have been moved away.
+    /// Stops the peer's daemon after its resources have been moved away.
     Shutdown {
-        /// Term of who orders it.
+        /// The sender's term.
         term: Term,
     },
-    /// Anything else, by name: a `PeerCall`, if this release knows it.
+    /// A named call: a `PeerCall`, if this release knows the name.
     Call(String, serde_json::Value),
 }
 
-/// Its answer.
+/// A daemon's response to a peer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum PeerAnswer {
-    /// Taken.
+    /// The request was accepted.
     Done,
-    /// Whatever was asked by name.
+    /// The result of a named call.
     Json(serde_json::Value),
-    /// Not taken, and why.
+    /// The request was rejected for this reason.
     Refused(String),
 }
 
-/// What a tool asks the daemon of its node.
+/// A request from a tool to the local daemon.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum AdminRequest {
     /// A query of the CIB.
     Query {
-        /// Answer from this node's copy, which may be old, instead of asking a majority.
+        /// Read this node's possibly stale copy instead of doing a quorum read.
         local: bool,
         /// The query.
         command: Box<Command>,
     },
     /// A change of the CIB. The daemon fills in the user.
     Write {
-        /// Drawn by the tool, so that a repeated request is applied once.
+        /// A random client id, used to apply a retried request only once.
         client: Uuid,
-        /// Counts the tool's writes.
+        /// The sequence number of the client's write.
         seq: u64,
         /// The change.
         command: Box<Command>,
     },
-    /// A change of the CIB that is taken back unless it is confirmed in time.
+    /// A CIB change that is rolled back unless it is confirmed in time.
     Try {
         /// As for a write.
         client: Uuid,
@@ -86,152 +88,152 @@ pub enum AdminRequest {
         seq: u64,
         /// The change.
         command: Box<Command>,
-        /// Seconds from now.
+        /// The confirmation timeout in seconds.
         within_s: u64,
     },
-    /// The change on trial stays, or is taken back at once.
+    /// Confirms or immediately rolls back the unconfirmed change.
     EndTrial {
-        /// It stays.
+        /// Whether to confirm the change.
         keep: bool,
-        /// What the user says about it.
+        /// The user's comment.
         comment: String,
     },
-    /// Name, members, leader, quorum.
+    /// Returns the cluster name, members, leader and quorum state.
     Status,
-    /// Changes of the CIB, as they come (only as a stream).
+    /// Subscribes to CIB changes. Valid only as a streaming call.
     Subscribe,
-    /// A new join token.
+    /// Creates a join token.
     Token {
-        /// What the node that uses it will do.
+        /// The role of the joining node.
         role: MemberRole,
-        /// For how long it can be used.
+        /// The token's lifetime in seconds.
         valid_s: u64,
-        /// It is for the remote node of this name, and makes no member.
+        /// If set, the token enrolls the remote node of this name instead of a member.
         #[serde(default)]
         remote: Option<NodeName>,
-        /// In the form that a person can type.
+        /// Whether to return the short form, which can be typed.
         #[serde(default)]
         short: bool,
     },
-    /// Take a node out of the cluster, by name or id.
+    /// Removes a node from the cluster, by name or id.
     Remove {
-        /// Which one.
+        /// The node.
         node: String,
     },
-    /// Give a node another role.
+    /// Changes a node's role.
     SetRole {
-        /// Which one.
+        /// The node.
         node: String,
-        /// Which role.
+        /// The new role.
         role: MemberRole,
     },
-    /// Let a node listen at other addresses.
+    /// Changes a node's listen addresses.
     SetAddresses {
-        /// Which one.
+        /// The node.
         node: String,
-        /// ADDRESS[:PORT], the preferred one first.
+        /// `ADDRESS[:PORT]`, the preferred one first.
         addresses: Vec<String>,
-        /// Also when the node can't be asked whether it has them.
+        /// Proceed even if the node cannot confirm that it has the addresses.
         force: bool,
     },
-    /// Give nodes new keys and certificates.
+    /// Rotates node keys and certificates.
     Rotate {
-        /// This one; the one that is asked if none.
+        /// The node; the local node if `None`.
         node: Option<String>,
-        /// All of them.
+        /// Rotate on all nodes.
         all: bool,
-        /// The authority that signs them, and with it all of them.
+        /// Rotate the CA, and with it all certificates.
         authority: bool,
     },
-    /// Two voters without a witness: switch the mode on or off.
+    /// Enables or disables two-node mode (two voters without a witness).
     TwoNode {
-        /// On.
+        /// Whether to enable it.
         on: bool,
     },
-    /// Stop this daemon: resources are moved away first.
+    /// Stops this daemon after moving its resources away.
     Shutdown,
-    /// Why is it as it is? Asked of the coordinator.
+    /// Asks the DC to explain the state of an object.
     Explain {
         /// The resource (or node).
         object: String,
-        /// Further words.
+        /// Further arguments.
         args: Vec<String>,
     },
-    /// Forget failures (`cleanup`) or the whole history (`refresh`) of a resource.
+    /// Clears a resource's failures (`cleanup`) or its whole history (`refresh`).
     Cleanup {
         /// The resource; all if none.
         rsc: Option<String>,
         /// The node; all if none.
         node: Option<String>,
-        /// Everything that is known about it, not only failures.
+        /// Clear the whole history, not only failures.
         refresh: bool,
     },
     /// Fence a node.
     Fence {
-        /// Which one.
+        /// The target node.
         node: String,
-        /// How.
+        /// The fencing action.
         action: fencer::Action,
-        /// Time for one device.
+        /// The timeout per device.
         timeout_ms: u64,
     },
-    /// A person vouches for a node being dead.
+    /// Manually confirms that a node is down.
     Confirm {
-        /// Which one.
+        /// The node.
         node: String,
     },
-    /// Hand over leadership.
+    /// Transfers leadership.
     StepDown {
-        /// To this node; to anyone if none.
+        /// The new leader; any node if `None`.
         node: Option<String>,
     },
-    /// The newest changes of the configuration, newest last.
+    /// Returns the latest configuration changes, newest last.
     Log {
-        /// At most so many.
+        /// The maximum number of changes.
         last: usize,
     },
     /// One change of the configuration.
     Show {
-        /// Its number.
+        /// The change number.
         number: u64,
     },
-    /// The newest changes about these objects of the configuration.
+    /// Returns the latest changes to these configuration objects.
     About {
-        /// Their ids.
+        /// The object ids.
         ids: Vec<String>,
     },
-    /// Anything else, by name: an `AdminCall`, if this release knows it.
+    /// A named call: an `AdminCall`, if this release knows the name.
     Call(String, serde_json::Value),
 }
 
-/// The daemon's answer to a tool.
+/// The daemon's response to a tool.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum AdminAnswer {
-    /// Done, nothing to say.
+    /// Success without output.
     Done,
-    /// Lines for a person.
+    /// Human-readable text.
     Text(String),
     /// An XML element.
     Xml(String),
-    /// What became of a write.
+    /// The result of a write.
     Written(Answer),
-    /// The cluster.
+    /// The cluster status.
     Status(Box<ClusterStatus>),
     /// Changes of the configuration.
     History(Vec<HistoryEntry>),
-    /// Whatever was asked by name.
+    /// The result of a named call.
     Json(serde_json::Value),
     /// Refused or failed; nothing changed unless the message says so.
     Failed {
         /// Exit code of the tool.
         exit: CrmExit,
-        /// What is wrong with which object, and the cure.
+        /// The object, the problem and the remedy.
         message: String,
     },
 }
 
 impl PeerAnswer {
-    /// To this question.
+    /// Encodes the response to a named call.
     pub fn to<Q: Question<PeerRequest>>(answer: &Q::Answer) -> Self {
         match serde_json::to_value(answer) {
             Ok(serde_json::Value::Null) => Self::Done,
@@ -240,7 +242,7 @@ impl PeerAnswer {
         }
     }
 
-    /// What it says to this question, or why it says nothing.
+    /// Decodes the response to a named call, or returns the reason for its failure.
     pub fn read<Q: Question<PeerRequest>>(self) -> Result<Q::Answer, String> {
         let value = match self {
             Self::Done => serde_json::Value::Null,
@@ -263,108 +265,108 @@ impl AdminAnswer {
 /// The cluster as one node sees it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ClusterStatus {
-    /// Its name.
+    /// The cluster name.
     pub name: String,
-    /// Its identity.
+    /// The cluster UUID.
     pub uuid: Option<Uuid>,
-    /// The node that answers.
+    /// The responding node.
     pub me: NodeId,
-    /// The remote node on which the question was asked, if it was asked on one.
+    /// The remote node on which the request was made, if any.
     #[serde(default)]
     pub remote: Option<NodeName>,
     /// Raft's term.
     pub term: Term,
     /// The leader, if one is known.
     pub leader: Option<NodeId>,
-    /// Does the node that answers belong to a majority?
+    /// Whether the responding node has quorum.
     pub quorate: bool,
-    /// Newest entry that it has applied.
+    /// The last applied log index.
     pub index: u64,
-    /// Everyone.
+    /// All members.
     pub members: Vec<Member>,
-    /// How each other node can be reached from here: address in use, or none.
+    /// The address in use for each peer, if it is reachable.
     pub paths: Vec<(NodeId, Option<SocketAddr>)>,
     /// Every path from here to every other node.
     #[serde(default)]
     pub links: Vec<PathStatus>,
-    /// Which certificate each member shows.
+    /// Each member's current certificate.
     #[serde(default)]
     pub certificates: Vec<CertificateNote>,
-    /// How many authorities are trusted; more than one while one is replaced.
+    /// The number of trusted CAs; more than one during a CA rotation.
     #[serde(default)]
     pub authorities: usize,
-    /// A change that waits to be confirmed.
+    /// The unconfirmed change, if any.
     #[serde(default)]
     pub trial: Option<TrialNote>,
-    /// What the daemon wants to add.
+    /// Additional daemon-specific status.
     pub more: serde_json::Value,
 }
 
 /// A member's certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateNote {
-    /// Whose it is.
+    /// The member.
     pub node: NodeId,
-    /// Which of its certificates it is; the ones before are refused.
+    /// The certificate generation. Earlier ones are rejected.
     pub generation: u64,
-    /// Until when it is good, in seconds since 1970.
+    /// Expiry in Unix seconds.
     pub until_s: i64,
-    /// It is signed by an authority that is being replaced.
+    /// Whether it is signed by a CA that is being rotated out.
     pub outdated: bool,
 }
 
-/// One path from the node that answers to another one.
+/// A network path from the responding node to a peer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PathStatus {
     /// The other node.
     pub node: NodeId,
-    /// From where, once a connection was made.
+    /// The local address, once a connection was made.
     pub local: Option<SocketAddr>,
-    /// To where.
+    /// The peer's address.
     pub remote: SocketAddr,
-    /// Does it answer?
+    /// Whether the path responds.
     pub state: PathState,
-    /// What is said to that node goes this way at present.
+    /// Whether this path currently carries the traffic to the peer.
     pub used: bool,
-    /// For how long it has been up or down, in milliseconds.
+    /// How long the path has been up or down, in milliseconds.
     pub for_ms: u64,
-    /// How long a question and its answer take, in microseconds.
+    /// The round-trip time in microseconds.
     pub round_trip_us: Option<u64>,
-    /// What is wrong with it; none while it is up.
+    /// The last error; `None` while the path is up.
     pub error: Option<String>,
 }
 
-/// Whether a path answers.
+/// The state of a network path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum PathState {
     /// Not tried yet.
     Unknown,
-    /// It does.
+    /// The path responds.
     Up,
-    /// It does not.
+    /// The path does not respond.
     Down,
 }
 
-/// A change that waits to be confirmed.
+/// A change that is awaiting confirmation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialNote {
-    /// Its number in the history.
+    /// The change number in the history.
     pub number: u64,
-    /// Seconds since 1970 when it was made.
+    /// When the change was made, in Unix seconds.
     pub since_s: i64,
-    /// Seconds since 1970 when it is taken back.
+    /// When it will be rolled back, in Unix seconds.
     pub until_s: i64,
-    /// Who made it.
+    /// The user who made it.
     pub user: String,
-    /// On which node.
+    /// The node on which it was made.
     pub node: String,
-    /// What was said about it.
+    /// The user's comment.
     pub comment: String,
 }
 
 impl TrialNote {
-    /// What people need to know of it.
+    /// Summarizes an unconfirmed change for display.
     pub fn of(trial: &Trial) -> Self {
         Self {
             number: trial.number,
@@ -377,10 +379,10 @@ impl TrialNote {
     }
 }
 
-/// One change, for tools that subscribe.
+/// A change notification for subscribed tools.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ChangeNotice {
-    /// Place in the log.
+    /// The log index.
     pub index: u64,
     /// Version of the CIB after it.
     pub version: String,
@@ -388,40 +390,41 @@ pub struct ChangeNotice {
     pub patch: Option<String>,
 }
 
-/// Who is at the other end of the Unix socket.
+/// The authenticated user of an admin request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Caller {
-    /// User id, as the kernel knows it.
+    /// The UID from the peer credentials.
     pub uid: u32,
     /// The user's name.
     pub user: String,
     /// The user's groups, by name.
     pub groups: Vec<String>,
-    /// Root, in the admin group, or as whom the daemon runs. With ACLs, the group alone does not count.
+    /// Whether the user is root, in the admin group, or the daemon's own user. With ACLs enabled,
+    /// the group alone grants nothing.
     pub admin: bool,
-    /// The daemon itself runs as this user.
+    /// Whether the daemon runs as this user.
     #[serde(default)]
     pub own: bool,
 }
 
-/// The daemon, as other daemons see it.
+/// The daemon's interface for peers.
 #[async_trait::async_trait]
 pub trait PeerService: Send + Sync + 'static {
-    /// A request of the node to which the certificate at the other end belongs.
+    /// Handles a request from the node that the connection's certificate identifies.
     async fn peer(&self, from: NodeId, request: PeerRequest) -> PeerAnswer;
 }
 
-/// The daemon, as tools see it. `grant` says what [`super::authorise`] allowed: with [`Grant::Acl`] the
-/// CIB's ACLs for this user apply to what is read and written.
+/// The daemon's interface for tools. `grant` is the result of [`super::authorise`]: with
+/// [`Grant::Acl`], the user's ACLs apply to all reads and writes.
 #[async_trait::async_trait]
 pub trait AdminService: Send + Sync + 'static {
-    /// The newest CIB here, for the ACLs in it.
+    /// Returns the latest local CIB, for its ACLs.
     fn cib(&self) -> Cib;
 
-    /// What a caller may ask; by the ACLs in the newest CIB here.
+    /// Authorizes a request against the ACLs in the latest local CIB.
     ///
     /// # Errors
-    /// Names the user and what would help.
+    /// Names the user and the possible remedies.
     fn grant(
         &self,
         caller: &Caller,
@@ -431,10 +434,10 @@ pub trait AdminService: Send + Sync + 'static {
         authorise(caller, admin_group, request, &self.cib())
     }
 
-    /// Who comes over the network and shows this, if it lets them ask that.
+    /// Returns the user of an access token, if the token allows the request.
     ///
     /// # Errors
-    /// Says why not, and what would.
+    /// Returns the reason and a remedy.
     fn guest(
         &self,
         _shown: &str,
@@ -444,9 +447,9 @@ pub trait AdminService: Send + Sync + 'static {
         Err("only members of the cluster know who comes over the network: ask one of them".into())
     }
 
-    /// One request.
+    /// Handles one request.
     async fn admin(&self, caller: Caller, grant: Grant, request: AdminRequest) -> AdminAnswer;
 
-    /// Changes from now on. The stream ends when the tool is too slow.
+    /// Subscribes to future changes. The stream ends if the tool falls behind.
     async fn subscribe(&self, caller: Caller, grant: Grant) -> mpsc::Receiver<ChangeNotice>;
 }

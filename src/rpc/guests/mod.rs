@@ -1,11 +1,13 @@
-//! People and programs who come over the network: what they show, what they may do with it, and what every member has to know so
-//! that each can let them in by itself, also without quorum.
+//! Authentication of web clients (browsers and API clients): their credentials and scopes, and the
+//! shared state that lets each member authenticate them on its own, even without quorum.
 //!
-//! All that members share of it travels as secrets of resources do, under a name that no resource can have. Each member writes a
-//! register of its own, so two that change something at once never lose either change.
-//! Enters: codes and tickets that somebody shows; requests that are made with them.
-//! Leaves: who it is, or what would let them in; tickets, notes, and certificates of the page.
-//! May touch: what this member keeps as secrets. Whoever calls this writes there.
+//! The shared state is replicated like resource secrets, under a name that no resource can have.
+//! Each member writes its own register, so concurrent changes are never lost.
+//!
+//! Inputs: login codes and access tokens that clients present, and their requests.
+//! Outputs: the caller's identity or the reason for rejection; access tokens, login codes and web
+//! UI certificates.
+//! Side effects: reads this member's secrets. The caller performs the writes.
 
 mod notes;
 mod register;
@@ -24,79 +26,79 @@ pub use ticket::{Sealer, Ticket};
 
 use super::Caller;
 
-/// The name of the request.
+/// The call name.
 pub const GUESTS: &str = "guests";
 
-/// What a tool, or the process that serves the page, asks about guests.
+/// A web authentication request from a tool or the web server process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GuestAsk {
-    /// A note that lets the browser of who asks in, once.
+    /// Creates a one-time login code for the caller's browser.
     Note,
-    /// A token for a program, with the rights of who asks.
+    /// Creates an API token with the caller's permissions.
     Token {
-        /// Its name.
+        /// The token name.
         name: String,
-        /// What is left of the rights.
+        /// The scope that limits those permissions.
         scope: Scope,
-        /// For how long it is good.
+        /// The lifetime in seconds.
         valid_s: i64,
     },
-    /// All tokens of programs.
+    /// Lists the API tokens.
     List,
-    /// A token is good no more.
+    /// Revokes an API token.
     Revoke(String),
-    /// The certificate of the authority that signs the page's.
+    /// Returns the web CA certificate.
     Authority,
-    /// Somebody typed this code.
+    /// Redeems a login code.
     Enter(Hidden),
-    /// Whose is this ticket?
+    /// Authenticates an access token.
     Whose {
-        /// What is shown.
+        /// The presented token.
         ticket: Hidden,
-        /// Somebody is at work: a session that is used goes on.
+        /// Whether the user is active, which extends a session.
         active: bool,
     },
-    /// A session ends.
+    /// Ends a session.
     Leave(Hidden),
-    /// The certificate of the page with its key.
+    /// Returns the web UI's certificate and key.
     Site,
 }
 
-/// Its answer.
+/// The response to a web authentication request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GuestTold {
-    /// A note.
+    /// A one-time login code.
     Note {
-        /// To be opened in a browser.
+        /// The login link to open in a browser.
         link: String,
-        /// To be typed instead.
+        /// The code, for typing instead of the link.
         code: String,
-        /// SHA-256 of the certificate that the browser is shown.
+        /// SHA-256 of the certificate presented to the browser.
         fingerprint: String,
     },
-    /// Lines for a person.
+    /// Human-readable text.
     Text(String),
-    /// Tokens of programs.
+    /// The API tokens.
     Tokens(Vec<Entry>),
-    /// Somebody who is let in.
+    /// An authenticated client.
     Guest(Guest),
-    /// What the page proves itself with.
+    /// The web UI's certificate and key.
     Site(Site),
 }
 
-/// Each has what the ones before it have.
+/// The scope of an access token. Each scope includes the preceding ones.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Scope {
-    /// Numbers for Prometheus
+    /// Read Prometheus metrics
     Metrics,
-    /// Whatever is seen, and what a change would lead to
+    /// Read everything and preview changes
     Read,
-    /// Changes of the configuration and of what runs
+    /// Change the configuration and control resources
     Write,
-    /// Fencing, too
+    /// Everything above, plus fencing
     Admin,
 }
 
@@ -111,29 +113,29 @@ impl std::fmt::Display for Scope {
     }
 }
 
-/// What came of a code.
+/// The result of redeeming a login code.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Taken {
-    /// It lets this person in, and nobody else any more.
+    /// The code was valid for this user and is now consumed.
     By(Caller),
-    /// Somebody came in with it already.
+    /// The code was already used.
     Used,
-    /// No note here has it.
+    /// This member does not know the code.
     Unknown,
 }
 
-/// Somebody who is let in.
+/// An authenticated web client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guest {
-    /// Who it is.
+    /// The user.
     pub caller: Caller,
-    /// What is left of their rights.
+    /// The scope that limits the user's permissions.
     pub scope: Scope,
-    /// To be shown from now on; none if the one that was shown stays good.
+    /// A replacement token; `None` if the presented one is to be kept.
     pub ticket: Option<Hidden>,
 }
 
-/// Something that lets in whoever shows it. What is printed ends in logs, so this is not.
+/// A bearer credential. Its `Debug` output is masked to keep it out of logs.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Hidden(pub String);

@@ -1,5 +1,5 @@
-//! Login notes that are open on this machine. They are good for minutes, so nothing but the memory of its daemon has them, and a
-//! note is used up at the place where it was made.
+//! One-time login codes issued by this node. They are valid for minutes, so they are kept only in
+//! the daemon's memory and are redeemed on the node that issued them.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -8,24 +8,24 @@ use crate::clock::Mono;
 use crate::rpc::code::Code;
 use crate::rpc::{Caller, tls};
 
-/// A note is good for so long.
+/// Lifetime of a login code.
 const GOOD_MS: u64 = 300_000;
-/// So many are remembered; the oldest one makes place.
+/// Maximum number of stored codes. The oldest is evicted first.
 const MOST: usize = 256;
 
 struct Note {
     digest: String,
     made: Mono,
-    /// None once it was used.
+    /// The user; `None` once the code is used.
     whose: Option<Caller>,
 }
 
-/// All of them.
+/// This node's login codes.
 #[derive(Default)]
 pub struct Notes(Mutex<Vec<Note>>);
 
 impl Notes {
-    /// A code that lets this person in once.
+    /// Issues a one-time login code for this user.
     pub fn make(&self, whose: &Caller, now: Mono) -> String {
         let code = Code::draw();
         let mut notes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -41,12 +41,13 @@ impl Notes {
         code.to_string()
     }
 
-    /// What members ask each other for, made of what somebody typed; none if it can't be a code.
+    /// Returns the digest by which members look up a typed code, or `None` if the code is
+    /// malformed.
     pub fn digest(typed: &str) -> Option<String> {
         typed.parse().ok().map(|code| digest(&code))
     }
 
-    /// Uses a note up.
+    /// Redeems a code.
     pub fn take(&self, digest: &str, now: Mono) -> Taken {
         let mut notes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         notes.retain(|it| now.since(it.made) < GOOD_MS);
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_note_lets_one_in_for_five_minutes() {
+    fn login_code_is_single_use_and_expires_after_five_minutes() {
         let (notes, now) = (Notes::default(), Mono::now());
         let code = notes.make(&anna(), now);
         let typed = Notes::digest(&code.to_lowercase().replace('-', " ")).expect("a code");
@@ -80,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn only_so_many_are_remembered() {
+    fn oldest_code_is_evicted_at_the_limit() {
         let (notes, now) = (Notes::default(), Mono::now());
         let codes: Vec<String> = (0..=MOST).map(|_| notes.make(&anna(), now)).collect();
         let take = |code: &String| notes.take(&Notes::digest(code).expect("a code"), now);

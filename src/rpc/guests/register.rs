@@ -1,5 +1,5 @@
-//! What members know of guests besides the key: which tokens there are, and which of them ended before their time. Each member
-//! writes one register, and reads those of all.
+//! Replicated web authentication state besides the key: issued API tokens and revocations. Each
+//! member writes its own register and reads all of them.
 
 use std::path::{Path, PathBuf};
 
@@ -10,46 +10,47 @@ use crate::clock;
 use crate::process::secrets::Secret;
 use crate::rpc::{AdminRequest, Caller};
 
-/// Whose secrets these are. An id in XML can't begin so, and no resource is called it.
+/// The owner name of these secrets. It is not a valid XML id, so no resource can have it.
 pub const OWNER: &str = "@web";
-/// The key and the certificate of the page's authority. Tickets are sealed with a key that is made of it.
+/// Secret name for the web CA's key and certificate. The token signing key is derived from it.
 const AUTHORITY: &str = "authority";
-/// With a member's id, its register.
+/// Secret name prefix of a register, followed by the member id.
 const REGISTER: &str = "register.";
 
-/// An authority that was made earlier takes the place of one that was made later: a machine that was cut off may have made one that
-/// nobody trusts yet. Secrets are replaced by those with the greater number, so the number falls with time.
+/// Base for the version of the web CA secret. The older CA must win, because a partitioned node may
+/// have created a newer one that no client trusts yet. The secret with the greater version wins, so
+/// the version decreases with time.
 const NEVER: i64 = 1 << 62;
-/// Of two that were made in the same millisecond the key itself decides.
+/// Range of the tiebreaker, derived from the key, for CAs created in the same millisecond.
 const DRAWS: i64 = 1_000_000;
 
-/// A program's token.
+/// An API token's metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its name.
+    /// The token name.
     pub name: String,
-    /// What is left of the maker's rights.
+    /// The scope that limits the creator's permissions.
     pub scope: Scope,
-    /// Who made it.
+    /// The user who created the token.
     pub user: String,
-    /// When, in milliseconds since 1970.
+    /// Creation time in Unix milliseconds.
     pub made_ms: i64,
-    /// Until when it is good, in seconds since 1970.
+    /// Expiry in Unix seconds.
     pub until_s: i64,
 }
 
-/// A ticket that is good no more.
+/// A revocation of an access token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Ended {
-    /// A token's name, or the number of a session.
+    /// The API token name or session id.
     label: String,
-    /// What was made until then, in milliseconds since 1970. Later ones may have the same name.
+    /// Revokes tokens created up to this time, in Unix milliseconds. Later ones may reuse the name.
     made_ms: i64,
-    /// Nothing of it can be good after that.
+    /// The time by which all affected tokens have expired.
     until_s: i64,
 }
 
-/// What one member wrote down.
+/// The tokens and revocations recorded by one member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Register {
@@ -58,12 +59,12 @@ pub struct Register {
 }
 
 impl Register {
-    /// A new token.
+    /// Records a new token.
     pub fn add(&mut self, entry: Entry) {
         self.tokens.push(entry);
     }
 
-    /// From now on, what has this name and was made until then is good no more.
+    /// Revokes tokens with this label that were created up to `made_ms`.
     pub fn end(&mut self, label: String, made_ms: i64, until_s: i64) {
         self.ended.push(Ended {
             label,
@@ -72,42 +73,44 @@ impl Register {
         });
     }
 
-    /// What time has ended by itself need not be known.
+    /// Removes expired tokens and revocations.
     pub fn forget(&mut self, now_s: i64) {
         self.tokens.retain(|it| it.until_s > now_s);
         self.ended.retain(|it| it.until_s > now_s);
     }
 }
 
-/// All that this member knows of guests.
+/// This member's view of the web authentication state.
 #[derive(Debug, Clone)]
 pub struct Book {
     secrets: PathBuf,
 }
 
 impl Book {
-    /// Where this member keeps secrets.
+    /// Opens the state in this member's secrets directory.
     pub fn new(secrets: &Path) -> Self {
         Self {
             secrets: secrets.to_owned(),
         }
     }
 
-    /// Under these names all of it travels, in a cluster whose members had ids below this one.
+    /// Returns the secret names under which the state is replicated, for member ids below
+    /// `next_id`.
     pub fn names(next_id: u32) -> Vec<(String, String)> {
-        // A member that left may have ended a token. Of those long ago nothing is good any more.
+        // A removed member may have revoked a token. Entries of much older members have expired.
         let ids = next_id.saturating_sub(256).max(1)..next_id;
         let registers = ids.map(|id| format!("{REGISTER}{id}"));
         let all = std::iter::once(AUTHORITY.to_owned()).chain(registers);
         all.map(|param| (OWNER.to_owned(), param)).collect()
     }
 
-    /// Key and certificate of the authority, as PEM; none if this member has not got it.
+    /// Returns the web CA's key and certificate as PEM, or `None` if this member does not have
+    /// them.
     pub fn authority(&self) -> Option<String> {
         Secret::read(&self.secrets, OWNER, AUTHORITY).map(|it| it.value)
     }
 
-    /// An authority, for all members to keep.
+    /// Wraps a web CA as a secret to replicate to all members.
     pub fn new_authority(pem: String, now_ms: i64) -> Secret {
         let draw = pem
             .bytes()
@@ -120,12 +123,12 @@ impl Book {
         }
     }
 
-    /// The register that this member writes.
+    /// Returns the register written by this member.
     pub fn register(&self, member: u32) -> Register {
         self.read(&format!("{REGISTER}{member}"))
     }
 
-    /// The same with its changes, for all members to keep.
+    /// Wraps an updated register as a secret to replicate to all members.
     pub fn new_register(member: u32, register: &Register) -> Secret {
         Secret {
             rsc: OWNER.to_owned(),
@@ -164,7 +167,7 @@ impl Book {
         registers.map(|name| self.read(&name)).collect()
     }
 
-    /// Tokens of programs that are good, in the order of their names.
+    /// Returns the valid API tokens, sorted by name.
     pub fn tokens(&self, now_s: i64) -> Vec<Entry> {
         let registers = self.registers();
         let is_good =
@@ -175,10 +178,10 @@ impl Book {
         tokens
     }
 
-    /// Who shows a ticket, if it is good and lets them ask this.
+    /// Returns the user of an access token, if it is valid and its scope allows the request.
     ///
     /// # Errors
-    /// Says what would.
+    /// Returns the reason and a remedy.
     pub fn admit(
         &self,
         shown: &str,
@@ -190,10 +193,10 @@ impl Book {
         Ok(ticket.caller(admin_group))
     }
 
-    /// The ticket that somebody shows, if it is good.
+    /// Verifies an access token.
     ///
     /// # Errors
-    /// Says what would let them in.
+    /// Returns the reason and a remedy.
     pub fn check(&self, shown: &str, now_s: i64) -> Result<Ticket, String> {
         let kept = self.authority().ok_or(NO_KEY)?;
         let ticket = Sealer::new(&kept).open(shown).ok_or(
@@ -217,7 +220,7 @@ impl Book {
     }
 }
 
-/// A member that was away when the key was made gets it within seconds.
+/// A member that was offline when the key was created receives it within seconds.
 const NO_KEY: &str = "this machine has no key for tickets yet: `systole token --web` on it makes one, or gets it from the others";
 
 fn has_ended(registers: &[Register], label: &str, made_ms: i64) -> bool {
@@ -243,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_member_ends_is_ended_for_who_has_its_register() {
+    fn revocation_applies_on_members_that_have_the_register() {
         let folder = tempfile::tempdir().expect("a folder");
         let book = Book::new(folder.path());
         let keep = |secret: Secret| secret.write(folder.path()).expect("writable");
@@ -269,7 +272,7 @@ mod tests {
         assert!(why.contains("was revoked"), "{why}");
         assert!(book.check(&sealed(&session), 6).is_err());
         assert_eq!(book.tokens(6), []);
-        // Another one of that name.
+        // A newer token with the same name is valid.
         let later = Ticket::program(&anna(), "grafana", Scope::Read, 7_000, 60);
         assert_eq!(book.check(&sealed(&later), 8), Ok(later));
         second.forget(65);
@@ -277,13 +280,13 @@ mod tests {
     }
 
     #[test]
-    fn the_authority_that_was_made_first_stays() {
+    fn older_ca_takes_precedence() {
         let since = |now_ms| Book::new_authority(String::new(), now_ms).since_ms;
         assert!(since(1_700_000_000_000) > since(1_700_000_000_001));
     }
 
     #[test]
-    fn registers_of_members_that_left_are_asked_for_too() {
+    fn registers_of_removed_members_are_included() {
         let names = Book::names(3);
         let params: Vec<&str> = names.iter().map(|it| it.1.as_str()).collect();
         assert_eq!(params, ["authority", "register.1", "register.2"]);

@@ -1,15 +1,15 @@
-//! What is left of somebody's rights when a ticket shows for them. A scope gives nothing: the maker's own rights are looked at
-//! after it, as on the socket.
+//! Access token scopes. A scope only restricts: the creator's own permissions are checked
+//! afterwards, as on the admin socket.
 
 use super::Scope;
 use crate::rpc::{AdminCall, AdminRequest};
 use crate::{attributes, fencer};
 
 impl Scope {
-    /// Whether a request is within it.
+    /// Checks that the scope allows a request.
     ///
     /// # Errors
-    /// Says which scope it takes.
+    /// Names the required scope.
     pub fn allow(self, request: &AdminRequest) -> Result<(), String> {
         match Self::needed(request) {
             Some(needed) if needed <= self => Ok(()),
@@ -24,7 +24,8 @@ impl Scope {
         }
     }
 
-    /// The smallest one with which somebody may ask this; none for what makes members, keys and guests.
+    /// Returns the minimum scope for a request, or `None` for requests that manage members, keys or
+    /// web credentials.
     fn needed(request: &AdminRequest) -> Option<Self> {
         match request {
             AdminRequest::Status => Some(Self::Metrics),
@@ -82,7 +83,7 @@ mod tests {
     use crate::rpc::GuestAsk;
 
     #[test]
-    fn a_scope_takes_away_what_is_above_it() {
+    fn scope_denies_requests_above_it() {
         let write = |dry_run| {
             let mut command = Command::new(Op::Bump, Target::Whole, None);
             command.flags.dry_run = dry_run;

@@ -1,5 +1,6 @@
-//! By what the page proves that it is this cluster's: a certificate of an authority that signs nothing else. None of its certificates
-//! makes a member, so people may trust it in their browsers, and the process that serves the page may hold its key.
+//! The web UI's TLS certificate, issued by a dedicated web CA. Its certificates cannot authenticate
+//! a cluster member, so users can trust it in their browsers and the web server process can hold
+//! the key.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -18,32 +19,33 @@ use crate::rpc::node::{self, Settings};
 use crate::rpc::tls::{self, crypto};
 use crate::rpc::{Error, NodeConfig, Paths, parse_address};
 
-/// Where browsers ask, if nothing else is set.
+/// The default port of the web UI.
 pub const WEB_PORT: u16 = 7630;
-/// A new certificate is good for so long: browsers refuse those that are good for more than 825 days.
+/// Validity of a new certificate in days. Browsers reject more than 825 days.
 const GOOD_DAYS: i64 = 365;
 const DAY_S: i64 = 86_400;
 
-/// Who reaches the page from other machines, and by which name. Nobody unless one of `from` and `listen` is set.
+/// Settings for remote access to the web UI. Remote access is disabled unless `from` or `listen` is
+/// set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct WebSettings {
-    /// Networks that may come to the door; all if not given.
+    /// Networks that may connect; all if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<Vec<String>>,
-    /// ADDRESS[:PORT]; port 7630 of all addresses if not given.
+    /// `ADDRESS[:PORT]`; port 7630 on all addresses if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listen: Option<String>,
-    /// Further names and addresses by which people call this machine.
+    /// Additional host names and addresses under which clients reach this node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
-    /// A certificate of one's own, with those between it and its authority.
+    /// A custom certificate, including intermediate certificates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<PathBuf>,
-    /// Its key.
+    /// The custom certificate's key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<PathBuf>,
-    /// Other clusters whose answers this machine's page shows, too.
+    /// Other clusters to show in this node's web UI.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ClusterAt>,
 }
@@ -52,19 +54,20 @@ pub struct WebSettings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct ClusterAt {
-    /// As it is called here.
+    /// The display name.
     pub name: String,
-    /// Where its page is: HOST[:PORT] of some of its machines.
+    /// `HOST[:PORT]` of the web UI on some of its nodes.
     pub addresses: Vec<String>,
-    /// A token that reads, and what the page's certificate is signed with.
+    /// File with a read-scope token and the CA certificate of that cluster's web UI.
     pub token_file: PathBuf,
 }
 
 impl WebSettings {
-    /// As they are now. The process that serves the page may not see the node's own directory.
+    /// Loads the current settings. The web server process may not have access to the node's data
+    /// directory.
     ///
     /// # Errors
-    /// Names file and line.
+    /// Names the file and line of an invalid setting.
     pub fn load(paths: &Paths) -> Result<Self, Error> {
         let found = match paths.settings() {
             Some(_) => Settings::load(paths)?.web,
@@ -73,10 +76,11 @@ impl WebSettings {
         Ok(found.unwrap_or_default())
     }
 
-    /// The same on a machine that belongs to no cluster: in the usual file, or beside what else is in the directory that was named.
+    /// Loads the settings on a machine outside any cluster, from the default file or the given data
+    /// directory.
     ///
     /// # Errors
-    /// Names file and line.
+    /// Names the file and line of an invalid setting.
     pub fn alone(paths: &Paths) -> Result<Self, Error> {
         let file = paths.settings();
         let file = file.unwrap_or_else(|| paths.data.join("systole.toml"));
@@ -87,21 +91,21 @@ impl WebSettings {
         Ok(found.web.unwrap_or_default())
     }
 
-    /// Whether anybody is to come from other machines.
+    /// Whether remote access is enabled.
     pub fn is_open(&self) -> bool {
         self.from.is_some() || self.listen.is_some()
     }
 
-    /// Where to listen; none for all addresses.
+    /// Returns the listen address, or `None` for all addresses.
     ///
     /// # Errors
-    /// Says how an address is written.
+    /// Fails if the address is invalid.
     pub fn address(&self) -> Result<Option<SocketAddr>, Error> {
         let listen = self.listen.as_deref();
         listen.map(|text| parse_address(text, WEB_PORT)).transpose()
     }
 
-    /// The address of the page, as it is typed into a browser on another machine.
+    /// Returns the URL of the web UI for a browser on another machine.
     ///
     /// # Errors
     /// As for [`Self::address`].
@@ -126,20 +130,20 @@ fn in_url(ip: IpAddr) -> String {
     }
 }
 
-/// What the page proves itself with.
+/// The web UI's certificate chain and key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Site {
-    /// The certificate, and those that lead to its authority, as PEM.
+    /// The certificate chain, as PEM.
     pub chain: String,
     /// The key, as PEM.
     pub key: Hidden,
 }
 
 impl Site {
-    /// SHA-256 of the certificate, as browsers show it.
+    /// Returns the SHA-256 of the certificate, as browsers show it.
     ///
     /// # Errors
-    /// Says that there is none.
+    /// Fails if the chain has no certificate.
     pub fn fingerprint(&self) -> Result<String, Error> {
         let digest = tls::fingerprint(&self.certificate()?).to_uppercase();
         let pairs: Vec<&str> = (0..digest.len())
@@ -149,15 +153,16 @@ impl Site {
         Ok(pairs.join(":"))
     }
 
-    /// The certificate itself.
+    /// Returns the leaf certificate.
     ///
     /// # Errors
-    /// Says that there is none.
+    /// Fails if the chain has no certificate.
     pub fn certificate(&self) -> Result<CertificateDer<'static>, Error> {
         tls::certificate(self.chain.as_bytes(), "the page's certificate")
     }
 
-    /// Whether it can go on: signed by this authority, for these names, and with a third of its time left.
+    /// Whether the certificate needs no renewal: it is signed by this CA, has exactly these names,
+    /// and more than a third of its validity remains.
     pub fn is_good(&self, authority: &SiteAuthority, names: &BTreeSet<String>, now_s: i64) -> bool {
         let Ok(certificate) = self.certificate() else {
             return false;
@@ -170,17 +175,17 @@ impl Site {
     }
 }
 
-/// Signs certificates of the page, on whichever member.
+/// The web CA, which signs web UI certificates on any member.
 pub struct SiteAuthority {
     ca: CertificateDer<'static>,
     key: KeyPair,
 }
 
 impl SiteAuthority {
-    /// A new one.
+    /// Creates a new web CA.
     ///
     /// # Errors
-    /// Fails when the system has no randomness.
+    /// Fails if the system random number generator is unavailable.
     pub fn create(cluster: &str) -> Result<Self, Error> {
         let key = KeyPair::generate().map_err(crypto)?;
         let mut params = CertificateParams::default();
@@ -201,20 +206,20 @@ impl SiteAuthority {
         Ok(Self { ca, key })
     }
 
-    /// Key and certificate, as PEM. Not for printing.
+    /// Returns the key and certificate as PEM. Must not be logged.
     pub fn to_pem(&self) -> String {
         self.key.serialize_pem() + &self.certificate_pem()
     }
 
-    /// The certificate, for browsers and programs that are to trust the page.
+    /// Returns the CA certificate for browsers and API clients to trust.
     pub fn certificate_pem(&self) -> String {
         tls::to_pem(&self.ca)
     }
 
-    /// Reads both from one text.
+    /// Parses the key and certificate from one PEM text.
     ///
     /// # Errors
-    /// Says what is missing.
+    /// Fails if either is missing.
     pub fn from_pem(pem: &str) -> Result<Self, Error> {
         Ok(Self {
             ca: tls::certificate(pem.as_bytes(), "the page's authority")?,
@@ -222,10 +227,10 @@ impl SiteAuthority {
         })
     }
 
-    /// A certificate for these names and addresses, with a new key.
+    /// Issues a certificate with a new key for these names and addresses.
     ///
     /// # Errors
-    /// Names what can't stand in a certificate.
+    /// Fails if a name is not valid in a certificate.
     pub fn issue(&self, names: &BTreeSet<String>, now_s: i64) -> Result<Site, Error> {
         let key = KeyPair::generate().map_err(crypto)?;
         let mut params = CertificateParams::default();
@@ -245,7 +250,7 @@ impl SiteAuthority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         params.use_authority_key_identifier_extension = true;
-        // A clock that is behind by less than a day makes no difference.
+        // Tolerate clocks that are up to a day behind.
         let (year, month, day) = date(now_s - DAY_S);
         params.not_before = rcgen::date_time_ymd(year, month, day);
         let (year, month, day) = date(now_s + GOOD_DAYS * DAY_S);
@@ -266,7 +271,7 @@ fn date(at_s: i64) -> (i32, u8, u8) {
     (date.year().into(), number(date.month()), number(date.day()))
 }
 
-/// Names and addresses for which a certificate is good.
+/// Returns a certificate's subject alternative names and addresses.
 pub fn names_in(certificate: &[u8]) -> Vec<String> {
     use x509_parser::extensions::GeneralName;
     let Ok((_, parsed)) = x509_parser::parse_x509_certificate(certificate) else {
@@ -290,7 +295,7 @@ pub fn names_in(certificate: &[u8]) -> Vec<String> {
     names.value.general_names.iter().filter_map(text).collect()
 }
 
-/// Whether one of these names means this host, as it is asked for: without a port, and an address without brackets.
+/// Whether one of the names matches the host, which must have no port or brackets.
 pub fn is_named(names: &[String], host: &str) -> bool {
     if let Ok(ip) = host.parse::<IpAddr>() {
         let same = |name: &String| name.parse() == Ok(ip);
@@ -298,7 +303,7 @@ pub fn is_named(names: &[String], host: &str) -> bool {
     }
     let host = host.strip_suffix('.').unwrap_or(host);
     names.iter().any(|name| match name.strip_prefix("*.") {
-        // It stands for one label.
+        // A wildcard matches exactly one label.
         Some(rest) => host
             .split_once('.')
             .is_some_and(|(first, of)| !first.is_empty() && of.eq_ignore_ascii_case(rest)),
@@ -306,10 +311,11 @@ pub fn is_named(names: &[String], host: &str) -> bool {
     })
 }
 
-/// Reads a certificate of one's own. Only the daemon may: keys are for root alone.
+/// Reads the custom certificate and key. Only the daemon can, because keys are readable only by
+/// root.
 ///
 /// # Errors
-/// Names what is missing.
+/// Fails if a setting or file is missing.
 pub fn own_site(settings: &WebSettings) -> Result<Option<Site>, Error> {
     let (certificate, key) = match (&settings.certificate, &settings.key) {
         (None, None) => return Ok(None),
@@ -340,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_renewed_when_it_is_old_or_names_something_else() {
+    fn certificate_is_renewed_when_old_or_names_change() {
         let authority = SiteAuthority::create("shop").expect("made");
         let (own, now_s) = (names(&["host1", "192.0.2.11", "fd00::1"]), 1_800_000_000);
         let site = authority.issue(&own, now_s).expect("signed");
@@ -356,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn no_certificate_of_the_page_is_one_of_a_node() {
+    fn web_certificate_is_not_a_node_certificate() {
         let authority = SiteAuthority::create("shop").expect("made");
         let site = authority.issue(&names(&["host1"]), 0).expect("signed");
         let facts = tls::facts(&site.certificate().expect("there is one"));
@@ -364,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_is_meant_by_its_names_alone() {
+    fn host_matches_only_listed_names() {
         let all = ["host1", "*.example.org", "192.0.2.11", "fd00::1"].map(str::to_owned);
         for own in [
             "host1",
@@ -389,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_is_where_people_are_told() {
+    fn url_follows_the_settings() {
         let settings = |text: &str| toml::from_str::<WebSettings>(text).expect("settings");
         let own = Some("192.0.2.11".parse().expect("an address"));
         for (text, url) in [

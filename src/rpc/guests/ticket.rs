@@ -1,5 +1,5 @@
-//! What a browser or a program shows: who somebody is, what is left of their rights, and until when, sealed by the cluster. Whoever
-//! has the key can tell that it is genuine without asking anybody.
+//! Access tokens for browsers and API clients: user, scope and expiry, signed with an HMAC. Any
+//! member that has the key can verify a token locally.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,42 +10,43 @@ use uuid::Uuid;
 use super::{Hidden, Scope};
 use crate::rpc::Caller;
 
-/// Every ticket begins so.
+/// The prefix of every token.
 const PREFIX: &str = "systole-web1.";
-/// Browsers keep no longer ones.
+/// Maximum token length that browsers store.
 const LONGEST: usize = 3800;
 
-/// Without somebody at work a session ends after so long.
+/// Idle timeout of a session.
 const IDLE_S: i64 = 3600;
-/// A session lasts no longer, however much it is used.
+/// Maximum lifetime of a session, regardless of activity.
 const SESSION_S: i64 = 12 * 3600;
-/// So old is a session's ticket before it is replaced by one that is good for longer.
+/// Minimum age of a session token before it is renewed.
 const FRESH_S: i64 = 300;
 
-/// What is inside.
+/// The claims of an access token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ticket {
-    /// Stays the same while a session goes on.
+    /// The session id, which is kept across renewals.
     pub number: Uuid,
-    /// What a program's token is called; none for a session.
+    /// The API token's name; `None` for a session.
     pub name: Option<String>,
-    /// What is left of the rights.
+    /// The scope that limits the user's permissions.
     pub scope: Scope,
-    /// Whose rights.
+    /// The user.
     uid: u32,
     user: String,
     groups: Vec<String>,
     own: bool,
-    /// When it was made, in milliseconds since 1970: what was revoked before may have the same name.
+    /// Creation time in Unix milliseconds. Distinguishes the token from a revoked one with the same
+    /// name.
     pub made_ms: i64,
-    /// Until when it is good, in seconds since 1970.
+    /// Expiry in Unix seconds.
     pub until_s: i64,
-    /// Until when it can be replaced by one that is good for longer.
+    /// The latest expiry that a renewal can reach.
     last_s: i64,
 }
 
 impl Ticket {
-    /// For the browser of somebody who has just come in.
+    /// Creates a session token for a user who has just logged in.
     pub fn session(caller: &Caller, now_ms: i64) -> Self {
         let now_s = now_ms / 1000;
         Self {
@@ -55,7 +56,7 @@ impl Ticket {
         }
     }
 
-    /// For a program.
+    /// Creates an API token.
     pub fn program(caller: &Caller, name: &str, scope: Scope, now_ms: i64, valid_s: i64) -> Self {
         let until_s = (now_ms / 1000).saturating_add(valid_s);
         Self {
@@ -80,7 +81,7 @@ impl Ticket {
         }
     }
 
-    /// Who shows it. Whether somebody administrates the cluster is decided by the group that does so today.
+    /// Returns the token's user. Admin status is evaluated against the current admin group.
     pub fn caller(&self, admin_group: &str) -> Caller {
         let in_group = self.groups.iter().any(|group| group == admin_group);
         Caller {
@@ -92,7 +93,7 @@ impl Ticket {
         }
     }
 
-    /// By this it stands in registers, when it was ended before its time.
+    /// Returns the label under which the token is revoked.
     pub fn label(&self) -> String {
         match &self.name {
             Some(name) => name.clone(),
@@ -100,12 +101,12 @@ impl Ticket {
         }
     }
 
-    /// The latest time at which anything that is made from it can be good.
+    /// Returns the latest expiry of this token or any renewal of it.
     pub fn latest_s(&self) -> i64 {
         self.last_s.max(self.until_s)
     }
 
-    /// One that is good for longer; none if this one is fresh, or can't go on.
+    /// Returns a renewed token, or `None` if this one is recent or cannot be extended.
     pub fn renewed(&self, now_s: i64) -> Option<Self> {
         let until_s = (now_s + IDLE_S).min(self.last_s);
         let worth_it = self.name.is_none() && until_s - self.until_s >= FRESH_S;
@@ -116,21 +117,22 @@ impl Ticket {
     }
 }
 
-/// Seals tickets, and knows its own.
+/// Signs and verifies access tokens.
 pub struct Sealer(hmac::Key);
 
 impl Sealer {
-    /// Made of what all members keep. Nobody can tell that from a seal.
+    /// Derives the signing key from the secret shared by all members. Signatures do not reveal the
+    /// secret.
     pub fn new(kept: &str) -> Self {
         let kept = hmac::Key::new(hmac::HMAC_SHA256, kept.as_bytes());
         let own = hmac::sign(&kept, b"systole: tickets of guests");
         Self(hmac::Key::new(hmac::HMAC_SHA256, own.as_ref()))
     }
 
-    /// The ticket as text.
+    /// Encodes and signs a token.
     ///
     /// # Errors
-    /// Says that it would be too long for a browser.
+    /// Fails if the result is too long for a browser.
     pub fn seal(&self, ticket: &Ticket) -> Result<Hidden, String> {
         let json = serde_json::to_vec(ticket).map_err(|e| e.to_string())?;
         let said = format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(json));
@@ -145,7 +147,7 @@ impl Sealer {
         }
     }
 
-    /// The ticket in a text, if this cluster sealed it. Whether it is still good is another question.
+    /// Decodes a token if its signature is valid. Does not check expiry or revocation.
     pub fn open(&self, text: &str) -> Option<Ticket> {
         if text.len() > LONGEST {
             return None;
@@ -174,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ticket_is_believed_by_who_has_the_key_and_only_as_it_was_sealed() {
+    fn token_verifies_only_with_the_key_and_unmodified() {
         let sealer = Sealer::new("kept");
         let ticket = Ticket::program(&anna(), "grafana", Scope::Read, 5_000, 60);
         let text = sealer.seal(&ticket).expect("short").0;
@@ -191,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_goes_on_while_it_is_used_and_ends_after_twelve_hours() {
+    fn session_renews_while_active_for_up_to_twelve_hours() {
         let mut ticket = Ticket::session(&anna(), 0);
         assert_eq!(ticket.until_s, IDLE_S);
         assert_eq!(ticket.renewed(FRESH_S - 1), None);
@@ -207,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn who_administrates_is_decided_by_todays_group() {
+    fn admin_status_follows_the_current_admin_group() {
         let ticket = Ticket::session(&anna(), 0);
         assert!(ticket.caller("haclient").admin);
         assert!(!ticket.caller("wheel").admin);

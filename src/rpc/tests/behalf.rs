@@ -1,9 +1,9 @@
-//! A process that serves many asks for each of them.
+//! Tests for impersonated requests.
 
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_asks_through_another_process_has_their_own_rights() {
+async fn impersonated_user_has_their_own_permissions() {
     let node = founded().await;
     let mut page = Client::connect(&node.paths.socket).await.expect("listens");
     let mut ask = async |uid, request| {
@@ -11,7 +11,7 @@ async fn who_asks_through_another_process_has_their_own_rights() {
         let answer = page.call(&Behalf { pass, request }.into()).await;
         answer.expect("an answer")
     };
-    // Whoever runs the tests is root or the daemon's own user.
+    // The user who runs the tests is root or the daemon's own user.
     let own = rustix::process::getuid().as_raw();
     assert!(matches!(
         ask(own, AdminRequest::Status).await,
@@ -26,7 +26,7 @@ async fn who_asks_through_another_process_has_their_own_rights() {
 }
 
 #[test]
-fn only_who_may_do_everything_asks_for_others() {
+fn only_trusted_admins_may_impersonate() {
     let says = |uid, user: &str, admin| Caller {
         uid,
         user: user.into(),

@@ -1,4 +1,4 @@
-//! Keys that change while connections are open, and what is left of the ones before.
+//! Tests for key rotation with open connections, and for the rejection of old keys.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +11,7 @@ fn who() -> PeerRequest {
     PeerRequest::Call(WHO.into(), serde_json::Value::Null)
 }
 
-/// A new certificate for a node, signed by a member that can.
+/// Gives a node a new certificate, signed by a member that has the CA key.
 fn renewed(node: &Node, signer: &Node, generation: u64) {
     let key = NewKey::create(None).expect("drawn");
     let authority = Authority::all(&signer.paths.data).expect("readable");
@@ -28,7 +28,7 @@ fn renewed(node: &Node, signer: &Node, generation: u64) {
         .expect("written");
 }
 
-/// The files by which a node proves itself, somewhere else.
+/// Copies a node's credential files to a new directory.
 fn copied(node: &Node) -> (Arc<TempDir>, Paths) {
     let (dir, paths) = directory();
     std::fs::create_dir_all(&paths.data).expect("made");
@@ -42,7 +42,7 @@ fn copied(node: &Node) -> (Arc<TempDir>, Paths) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_certificate_costs_no_connection_and_the_old_one_is_refused() {
+async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
     let first = founded().await;
     let second = joined(&first, "n2", MemberRole::Learner).await;
     let (_dir, stolen) = copied(&second);
@@ -78,7 +78,7 @@ async fn a_new_certificate_costs_no_connection_and_the_old_one_is_refused() {
             .expect("answered");
     }
 
-    // Whoever has the old key can neither ask in the name of its node, ...
+    // The old key can neither make requests as its node, ...
     let config = &second.common.config;
     let old = Keyring::load(&stolen, config.cluster, config.node).expect("fits");
     assert_eq!(old.facts(), facts);
@@ -91,7 +91,7 @@ async fn a_new_certificate_costs_no_connection_and_the_old_one_is_refused() {
             .contains("node 2 has a newer certificate"),
         "{refused}"
     );
-    // ... nor answer.
+    // ... nor serve them.
     let address = free_address();
     let _door = serve_peers(
         tokio::sync::watch::channel(vec![address]).1,
@@ -117,7 +117,7 @@ async fn a_new_certificate_costs_no_connection_and_the_old_one_is_refused() {
     );
     assert!(matches!(refused, TransportError::Unreachable { .. }));
 
-    // A connection that was open when the certificate was replaced is shut, too.
+    // A connection that was open when the certificate was superseded is rejected too.
     let first_again = Peers::new(second.common.keys.clone());
     first_again.learn([(NodeId(1), first.common.config.addresses.clone())]);
     first_again.call(NodeId(1), &who()).await.expect("answered");
@@ -132,9 +132,9 @@ async fn a_new_certificate_costs_no_connection_and_the_old_one_is_refused() {
     );
 }
 
-/// What stands on the disk, whatever step of a replacement is the last one that was made.
+/// Checks the on-disk state after each step of a key replacement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_crash_at_any_point_leaves_keys_that_fit() {
+async fn crash_at_any_point_leaves_consistent_keys() {
     let first = founded().await;
     let config = &first.common.config;
     let load = |paths: &Paths| Keyring::load(paths, config.cluster, config.node);
@@ -155,7 +155,7 @@ async fn a_crash_at_any_point_leaves_keys_that_fit() {
     std::fs::write(old.data.join("ca.new"), &authority[..9]).expect("written");
     assert_eq!(generation(&old), 2);
 
-    // What does not fit is never used.
+    // A mismatched key and certificate are never used.
     let text = String::from_utf8(pair).expect("PEM");
     let key_of_another = NewKey::create(None).expect("drawn").key_pem;
     let certificate = &text[text.find("-----BEGIN CERT").expect("there")..];
@@ -165,7 +165,7 @@ async fn a_crash_at_any_point_leaves_keys_that_fit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_authority_is_replaced_while_both_are_trusted() {
+async fn ca_is_rotated_while_both_are_trusted() {
     let first = founded().await;
     let second = joined(&first, "n2", MemberRole::Learner).await;
     let new = Authority::create(first.common.config.cluster).expect("made");
@@ -183,7 +183,7 @@ async fn an_authority_is_replaced_while_both_are_trusted() {
         let both = [before.clone(), after.clone()];
         node.common.keys.trust(&both).expect("written");
     }
-    // One has a certificate of the new one, the other not yet.
+    // One node has a certificate from the new CA, the other not yet.
     new.keep_as_next(&second.paths.data).expect("written");
     let key = NewKey::create(None).expect("drawn");
     let issue = Issue {
@@ -209,7 +209,7 @@ async fn an_authority_is_replaced_while_both_are_trusted() {
         .await
         .expect("believed");
 
-    // The old one is dropped: whoever still has a certificate of it is a stranger.
+    // Once the old CA is dropped, its certificates are rejected.
     second.common.keys.trust(&[after]).expect("written");
     Authority::forget_former(&second.paths.data, &new.fingerprint()).expect("written");
     let held = Authority::all(&second.paths.data).expect("readable");
@@ -225,7 +225,7 @@ async fn an_authority_is_replaced_while_both_are_trusted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_certificate_that_has_ended_is_replaced_at_start_where_that_is_possible() {
+async fn expired_certificate_is_reissued_at_startup_if_possible() {
     let first = founded().await;
     let config = &first.common.config;
     let now_s = clock::wall_s();
@@ -252,7 +252,7 @@ async fn a_certificate_that_has_ended_is_replaced_at_start_where_that_is_possibl
 }
 
 #[test]
-fn who_says_that_a_certificate_has_ended_says_what_time_it_is() {
+fn certificate_validity_errors_include_the_local_time() {
     use rustls::{AlertDescription, CertificateError, Error as Wrong};
     let now = crate::terms::DateTime::from_epoch(clock::wall_s()).to_string();
     let today = now.split(' ').next().expect("a date");

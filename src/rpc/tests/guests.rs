@@ -1,4 +1,4 @@
-//! What a ticket lets somebody do who comes over the network: no more than its maker, and no more than its scope.
+//! Tests that an access token is limited by both its creator's permissions and its scope.
 
 use super::rights::guarded;
 use super::*;
@@ -49,7 +49,7 @@ fn refusal(answer: AdminAnswer) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_ticket_has_its_makers_rights_cut_to_its_scope() {
+async fn token_has_its_creators_permissions_limited_by_scope() {
     let node = founded().await;
     let target = Target::Section("configuration".into());
     let replace = Command::new(Op::Replace, target, Some(guarded(true)));
@@ -80,12 +80,12 @@ async fn a_ticket_has_its_makers_rights_cut_to_its_scope() {
         panic!("she may change b");
     };
     assert_eq!(answer.outcome.exit(), CrmExit::OK, "{answer:?}");
-    // A scope gives nothing that she has not.
+    // A scope does not grant permissions that the user lacks.
     let log = AdminRequest::Log { last: 1 };
     let why = refusal(ask(&node, &sealed(Scope::Admin), log).await);
     assert!(why.contains("`eve`"), "{why}");
 
-    // Whoever changes a letter of it, or has one of another cluster, is nobody.
+    // A modified token, like one from another cluster, is rejected.
     let mut forged = sealed(Scope::Read);
     forged.0.insert(20, 'x');
     let why = refusal(ask(&node, &forged, query()).await);

@@ -1,4 +1,4 @@
-//! Several paths to one node: what is lost when one falls silent, and what comes back with it.
+//! Tests for failover and recovery with several paths to one node.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -7,10 +7,10 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 
-/// A network between two nodes: bytes pass, until they silently do not.
+/// A TCP proxy between two nodes that can silently stall traffic.
 struct Wire {
     address: SocketAddr,
-    /// How many of them in a millisecond.
+    /// Throughput in bytes per millisecond.
     pace: Arc<AtomicU64>,
     there: Arc<AtomicBool>,
     back: Arc<AtomicBool>,
@@ -83,7 +83,7 @@ fn state_of(node: &Node, address: SocketAddr) -> (PathState, bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_silent_path_costs_little_and_is_used_again_when_it_answers() {
+async fn unresponsive_path_fails_over_quickly_and_recovers() {
     let first = founded().await;
     let second = joined(&first, "n2", MemberRole::Learner).await;
     let direct = second.common.config.addresses[0];
@@ -96,14 +96,15 @@ async fn a_silent_path_costs_little_and_is_used_again_when_it_answers() {
     .await;
     assert_eq!(counted(&first).await, 1);
 
-    // The question arrives and the answer does not: what is asked again over the other path must not be done again.
+    // The request arrives but the response does not. The retry over the other path must not be
+    // executed again.
     wire.set(true, false);
     let began = Instant::now();
     assert_eq!(counted(&first).await, 2);
     let took = began.elapsed();
     assert!(took < Duration::from_millis(800), "{took:?}");
     println!("answered over the other path after {took:?}");
-    // From now on the other one is asked first.
+    // From now on the other path is tried first.
     let began = Instant::now();
     assert_eq!(counted(&first).await, 3, "done once");
     println!("and then after {:?}", began.elapsed());
@@ -126,7 +127,7 @@ async fn a_silent_path_costs_little_and_is_used_again_when_it_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_moves_is_found_where_it_was_until_it_answers_where_it_is() {
+async fn old_address_is_used_until_the_new_one_responds() {
     let first = founded().await;
     let second = joined(&first, "n2", MemberRole::Learner).await;
     let direct = second.common.config.addresses[0];
@@ -146,7 +147,7 @@ async fn a_node_that_moves_is_found_where_it_was_until_it_answers_where_it_is() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_message_arrives_over_a_slow_link() {
+async fn large_message_arrives_over_a_slow_link() {
     let first = founded().await;
     let second = joined(&first, "n2", MemberRole::Learner).await;
     let wire = Wire::to(second.common.config.addresses[0]).await;

@@ -1,4 +1,4 @@
-//! Remote nodes: who gets a certificate, and who believes whom.
+//! Tests for remote node enrollment and authentication.
 
 use super::*;
 use crate::executor::Report;
@@ -15,7 +15,7 @@ async fn token_for(node: &Node, remote: &str) -> Token {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_for_a_remote_node_makes_no_member_and_the_other_way_round() {
+async fn remote_and_member_tokens_are_not_interchangeable() {
     let first = founded().await;
     let (_dir, paths) = directory();
     let remote = token_for(&first, "r.1").await;
@@ -49,7 +49,7 @@ async fn a_token_for_a_remote_node_makes_no_member_and_the_other_way_round() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_talks_to_the_remote_node_that_it_means_and_to_no_other() {
+async fn member_connects_only_to_the_intended_remote_node() {
     let first = founded().await;
     let (_dir, paths) = directory();
     let config = enrol(&paths, &token_for(&first, "r1").await)
@@ -72,7 +72,7 @@ async fn a_member_talks_to_the_remote_node_that_it_means_and_to_no_other() {
     let told = FromRemote::Reports(1, Vec::<Report>::new());
     there.out.send(told.clone()).await.expect("open");
     assert_eq!(here.words.recv().await, Some(Ok(told)));
-    // The last word arrives although the line ends with it.
+    // The last message is delivered even though the connection closes after it.
     let by = Stamp::default();
     there
         .out
@@ -94,7 +94,7 @@ async fn a_member_talks_to_the_remote_node_that_it_means_and_to_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_remote_node_gets_another_certificate_while_it_runs() {
+async fn remote_node_certificate_is_replaced_at_runtime() {
     let first = founded().await;
     let (_dir, paths) = directory();
     let config = enrol(&paths, &token_for(&first, "r1").await)
@@ -125,13 +125,13 @@ async fn a_remote_node_gets_another_certificate_while_it_runs() {
     let again = RemoteKeys::load(&paths, &config).expect("readable");
     assert_eq!(again.shows().expect("readable"), after, "it is on disk");
 
-    // A certificate for a key that was drawn before fits no more.
+    // A certificate for an earlier key no longer matches.
     keys.draw().expect("drawn");
     keys.replace(&signed).expect_err("of another key");
     assert_eq!(keys.shows().expect("readable"), after);
 }
 
-/// What a container finds on its host, and where it listens.
+/// Starts a container listener with this authkey and returns its port.
 async fn newcomer(
     text: &str,
 ) -> (
@@ -148,7 +148,7 @@ async fn newcomer(
         let named = await_name(&paths, &file, &[address]).await;
         named.expect("named")
     });
-    // It listens when somebody can connect.
+    // Wait until it accepts connections.
     while tokio::net::TcpStream::connect(address).await.is_err() {
         sleep(Duration::from_millis(5)).await;
     }
@@ -172,7 +172,7 @@ async fn introduced(member: &Node, name: &str, port: u16) -> Result<bool, Error>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_container_gets_its_certificate_from_a_member_and_from_nobody_else() {
+async fn container_is_enrolled_only_by_a_member() {
     let (member, foreign) = (founded().await, founded().await);
     let file = |node: &Node| {
         let authority = Authority::all(&node.paths.data).expect("readable");
@@ -180,7 +180,7 @@ async fn a_new_container_gets_its_certificate_from_a_member_and_from_nobody_else
         authkey(&authority[0], &trusted)
     };
     let (dir, port, named) = newcomer(&file(&member)).await;
-    // Of another cluster, though it has got hold of the secret.
+    // A member of another cluster is rejected, even if it has the secret.
     let thief = introduced(&foreign, "b-0", port).await;
     assert!(!matches!(thief, Ok(true)), "{thief:?}");
     assert_eq!(introduced(&member, "b-0", port).await.ok(), Some(true));
@@ -196,10 +196,10 @@ async fn a_new_container_gets_its_certificate_from_a_member_and_from_nobody_else
         async |name: &str| call_remote(&member.common.keys, &name.into(), "127.0.0.1", port).await;
     call("b-0").await.expect("a line");
     call("b-1").await.expect_err("it is another one");
-    // Who has a certificate needs no other.
+    // An enrolled container is not enrolled again.
     assert_eq!(introduced(&member, "b-1", port).await.ok(), Some(false));
 
-    // Who has not read the file is no container of this cluster.
+    // A container with a different authkey is rejected.
     let (_dir, port, named) = newcomer("a secret that a person has made").await;
     let why = introduced(&member, "b-0", port).await;
     let why = why.expect_err("another secret").to_string();

@@ -1,4 +1,4 @@
-//! What ACLs leave of the rights of those who are in the administrators' group, and of everybody else.
+//! Tests for the effect of ACLs on members of the admin group and on other users.
 
 use super::*;
 use crate::cib::{Op, Target};
@@ -34,7 +34,7 @@ fn user(name: &str, groups: &[&str]) -> Caller {
     }
 }
 
-/// As the socket's door would: who may not ask is told so.
+/// Authorizes and handles a request as the admin socket does.
 async fn ask(node: &Node, caller: &Caller, request: AdminRequest) -> AdminAnswer {
     let cib = node.raft.local().cib.clone();
     match authorise(caller, "haclient", &request, &cib) {
@@ -94,7 +94,7 @@ fn history() -> [AdminRequest; 4] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_acls_the_administrators_group_gets_what_they_grant() {
+async fn with_acls_the_admin_group_has_only_acl_permissions() {
     let node = founded().await;
     let bob = user("bob", &["haclient"]);
     let eve = user("eve", &["haclient"]);
@@ -117,7 +117,7 @@ async fn with_acls_the_administrators_group_gets_what_they_grant() {
     };
     assert!(!text.contains(SECRET), "{text}");
 
-    // Root, the cluster's own user and whoever the daemon runs as are held to nothing.
+    // Root, `hacluster` and the daemon's own user are exempt from ACLs.
     let mut hacluster = user("hacluster", &["haclient"]);
     let own = Caller {
         own: true,
@@ -135,7 +135,8 @@ async fn with_acls_the_administrators_group_gets_what_they_grant() {
         let bump = Command::new(Op::Bump, Target::Whole, None);
         assert_eq!(exit(&write(&node, caller, bump).await), CrmExit::OK);
     }
-    // The name alone does not make an administrator, but lets the page look.
+    // The name `hacluster` alone does not make an administrator, but allows the web UI's read-only
+    // requests.
     hacluster.admin = false;
     let [log, _, _, token] = history();
     assert_eq!(exit(&ask(&node, &hacluster, log).await), CrmExit::OK);
@@ -144,7 +145,7 @@ async fn with_acls_the_administrators_group_gets_what_they_grant() {
 }
 
 #[test]
-fn whoever_may_read_or_write_all_of_it_may_do_what_needs_that() {
+fn full_read_or_write_acl_authorizes_dependent_requests() {
     let text = guarded(true).to_string();
     let whole = |text: &str| {
         let text = format!("<cib>{text}<status/></cib>");
@@ -168,12 +169,12 @@ fn whoever_may_read_or_write_all_of_it_may_do_what_needs_that() {
     let (carl, eve) = (user("carl", &["ops"]), user("eve", &["haclient"]));
     assert_eq!(may(&reads, &carl), [true, false, false]);
     assert_eq!(may(&writes, &carl), [true, true, false]);
-    // What is denied may have been there before.
+    // A denied element that is absent now may exist in the history.
     assert_eq!(may(&denied, &eve), [false; 3]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn groups_are_what_the_kernel_says_and_not_the_tool() {
+async fn groups_come_from_peer_credentials_not_the_request() {
     let node = founded().await;
     configured(&node, true).await;
     let mut claims = Command::query("resources");
@@ -197,7 +198,7 @@ async fn groups_are_what_the_kernel_says_and_not_the_tool() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_preview_shows_what_a_query_would() {
+async fn preview_reveals_no_more_than_a_query() {
     let node = founded().await;
     configured(&node, true).await;
     let eve = user("eve", &[]);
@@ -217,7 +218,7 @@ async fn a_preview_shows_what_a_query_would() {
         assert!(!text.contains(SECRET), "{text}");
     }
 
-    // Whether it was refused or had nothing to do tells whether a guess was right.
+    // A difference between rejection and no-op would reveal whether a guess was right.
     let secret = |value: &str| format!(r#"<nvpair id="p" value="{value}"/>"#);
     for dry_run in [true, false] {
         let mut answers = Vec::new();

@@ -1,4 +1,4 @@
-//! Machines without a certificate, which may ask to be let in and nothing else.
+//! Tests for unauthenticated peers, which may only send a join request.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -12,7 +12,7 @@ use crate::raft::Outcome;
 
 type Client = PeerClient<tonic::transport::Channel>;
 
-/// A machine that has a token, at least.
+/// Creates a client that has a token but no certificate.
 fn stranger(token: &Token) -> Client {
     let config = tls::pinned(token.ca_fingerprint.clone()).expect("TLS works");
     let name = any_node(token.cluster);
@@ -27,7 +27,7 @@ fn frame(bytes: usize) -> Frame {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_refused_is_not_written() {
+async fn rejected_join_is_not_written_to_the_log() {
     let first = founded().await;
     let good = token(&first, MemberRole::Learner).await;
     let (_dir, paths) = directory();
@@ -38,7 +38,7 @@ async fn what_is_refused_is_not_written() {
     let authority = first.common.ca_fingerprint();
     let remote = make_token(&first.raft, &authority, remote, 60).await;
     let remote = remote.expect("handed out");
-    // What follows from the join is written, too.
+    // Wait for the writes that follow the join.
     let mut before = 0;
     while before != first.raft.local().index {
         before = first.raft.local().index;
@@ -66,10 +66,10 @@ async fn what_is_refused_is_not_written() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stranger_says_little_and_asks_once() {
+async fn unauthenticated_peer_is_limited_to_one_small_request() {
     let first = founded().await;
     let token = token(&first, MemberRole::Voter).await;
-    // It is understood as far as it goes.
+    // A small request is read and decoded.
     let mut client = stranger(&token);
     let refused = client.join(frame(1000)).await.expect_err("no request");
     assert!(refused.message().contains("not understood"), "{refused}");
@@ -86,7 +86,7 @@ async fn a_stranger_says_little_and_asks_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_connects_and_says_nothing_keeps_nobody_out() {
+async fn idle_connections_do_not_block_members() {
     let first = founded().await;
     let token = token(&first, MemberRole::Voter).await;
     let address = token.addresses[0];
@@ -101,7 +101,7 @@ async fn who_connects_and_says_nothing_keeps_nobody_out() {
     second.peers.call(NodeId(1), &who).await.expect("a member");
     drop(silent);
 
-    // Those who show no certificate have places of their own, and members are not among them.
+    // Unauthenticated peers have their own connection slots, which members do not use.
     let mut idle = Vec::new();
     for _ in 0..16 {
         let mut client = stranger(&token);
@@ -121,7 +121,7 @@ async fn who_connects_and_says_nothing_keeps_nobody_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_does_not_ask_is_hung_up_on() {
+async fn idle_unauthenticated_peer_is_disconnected() {
     let first = founded().await;
     let token = token(&first, MemberRole::Voter).await;
     let config = tls::pinned(token.ca_fingerprint.clone()).expect("TLS works");
@@ -134,7 +134,7 @@ async fn who_does_not_ask_is_hung_up_on() {
     stream.write_all(hello).await.expect("taken");
     let mut answer = Vec::new();
     let end = stream.read_to_end(&mut answer);
-    // How it ends does not matter.
+    // A clean close and an error are both fine.
     let _ = timeout(Duration::from_secs(20), end)
         .await
         .expect("it ends");
@@ -143,7 +143,7 @@ async fn who_does_not_ask_is_hung_up_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_write_is_larger_than_the_log_takes() {
+async fn oversized_write_is_rejected() {
     let first = founded().await;
     let change = crate::raft::ClusterChange::DropToken {
         hash: "x".repeat(33 << 20),
