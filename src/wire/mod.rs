@@ -1,14 +1,15 @@
-//! Messages with numbered fields, which older and newer releases read alike.
-//! Enters: the files in `proto/`, when the program is built.
-//! Leaves: a type for each message; the room that a message belongs to turns it into its own words.
-//! May touch: nothing.
+//! Protobuf messages, which are compatible across releases.
+//!
+//! Inputs: the files in `proto/`, at build time.
+//! Outputs: a type for each message, which the owning module converts to its own types.
+//! Side effects: none.
 
 /// Run leases.
 pub mod lease {
     include!(concat!(env!("OUT_DIR"), "/systole.lease.v1.rs"));
 }
 
-/// The log and what else lies on disk.
+/// The Raft log and other on-disk data.
 #[allow(
     clippy::large_enum_variant,
     reason = "generated; a message is taken apart as soon as it was read"
