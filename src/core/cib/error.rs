@@ -30,9 +30,9 @@ pub enum Error {
     Invalid(String),
     #[error("the result would not be valid: {}", list(.0))]
     Schema(Vec<Violation>),
-    #[error("the patch does not fit: {0}")]
+    #[error("cannot apply the patch: {0}")]
     DiffFailed(String),
-    #[error("feature set {0} is newer than ours; upgrade this node first")]
+    #[error("feature set {0} is newer than this node supports; upgrade this node first")]
     FeatureSet(String),
     #[error("the schema is already the latest available")]
     AlreadyLatest,

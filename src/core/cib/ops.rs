@@ -72,7 +72,7 @@ pub(super) fn perform(root: &Element, command: &Command) -> Result<Outcome, Erro
                 if matches!(nested.op, Op::CommitTransaction(_) | Op::Query) {
                     let name = nested.op.name();
                     return Err(Error::Invalid(format!(
-                        "{name} has no place in a transaction"
+                        "{name} is not allowed in a transaction"
                     )));
                 }
                 let outcome = perform(&new, nested).map_err(|error| match error {
@@ -443,7 +443,7 @@ fn delete_like(top: &mut Element, like: &Element) {
 fn delete_matches(root: &mut Element, xpath: &str, multiple: bool) -> Result<(), Error> {
     let found = select(root, xpath)?;
     if found.iter().any(|found| found.attribute.is_some()) {
-        let problem = format!("`{xpath}` finds attributes, and only elements can be deleted");
+        let problem = format!("`{xpath}` matches attributes, but only elements can be deleted");
         return Err(Error::Invalid(problem));
     }
     if found.iter().any(|found| found.path.is_empty()) {

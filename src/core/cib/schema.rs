@@ -103,7 +103,7 @@ pub fn check_replicated(cib: &Cib, measure: Measure) -> Vec<Violation> {
 fn check_all(cib: &Cib, lines: bool, measure: Measure) -> Vec<Violation> {
     let root = cib.root();
     if !root.is("cib") {
-        return vec![Violation::at(root, "a CIB is a <cib>")];
+        return vec![Violation::at(root, "the root element must be <cib>")];
     }
     let version = match root.get("validate-with") {
         Some("none") => return Vec::new(),
@@ -173,10 +173,7 @@ impl<'a> Checker<'a> {
     fn element(&mut self, element: &'a Element, parent: Option<&str>) {
         let Some(rules) = self.rules.get(element.tag()) else {
             let place = parent.map(|p| format!(" in <{p}>")).unwrap_or_default();
-            self.report(
-                element,
-                format!("there is no such element{place}; remove it"),
-            );
+            self.report(element, format!("unknown element{place}; remove it"));
             return;
         };
         self.attributes(element, rules);
@@ -189,15 +186,15 @@ impl<'a> Checker<'a> {
                 Some(_) => {
                     let name = self.schema();
                     let problem =
-                        format!("the schema {name} does not have it; upgrade or remove it");
+                        format!("the schema {name} does not support it; upgrade or remove it");
                     self.report(child, problem);
                 }
                 None => {
                     let known: Vec<_> = rules.children.iter().map(|rule| rule.name).collect();
                     let problem = match known.is_empty() {
-                        true => format!("nothing may stand in <{}>", element.tag()),
+                        true => format!("<{}> must not have child elements", element.tag()),
                         false => format!(
-                            "it may not stand in <{}>, only {}",
+                            "it is not allowed in <{}>, which allows only {}",
                             element.tag(),
                             known.join(", ")
                         ),
@@ -215,7 +212,7 @@ impl<'a> Checker<'a> {
                 }
                 (_, Some(second)) if rule.once => {
                     let problem = format!(
-                        "there may be only one in <{}>; put what is in it into the other one",
+                        "only one is allowed in <{}>; merge it into the other one",
                         element.tag()
                     );
                     self.report(second, problem);
@@ -246,7 +243,7 @@ impl<'a> Checker<'a> {
                     let known = known.join(", ");
                     self.report(
                         element,
-                        format!("there is no attribute {name}, only {known}"),
+                        format!("unknown attribute {name}; expected one of {known}"),
                     );
                 }
             }
@@ -313,7 +310,8 @@ impl<'a> Checker<'a> {
     fn declare(&mut self, element: &'a Element, id: &'a str) {
         if !is_id(id) {
             let problem = format!(
-                "`{id}` is no id; begin with a letter or _, then letters, digits, and . _ - only"
+                "`{id}` is not a valid id; begin with a letter or _, then letters, digits, and . \
+                 _ - only"
             );
             self.report(element, problem);
         }
@@ -381,7 +379,7 @@ impl<'a> Checker<'a> {
             | "cluster_property_set"
                 if has("id") && has("id-ref") =>
             {
-                "it has an id and an id-ref; it must have one of them"
+                "it has both an id and an id-ref; only one is allowed"
             }
             "rule"
             | "resource_set"
@@ -394,12 +392,14 @@ impl<'a> Checker<'a> {
                 "it needs an id, or an id-ref"
             }
             "rule" if has("score") && has("score-attribute") => {
-                "it has a score and a score-attribute"
+                "score and score-attribute are mutually exclusive"
             }
             "primitive" if !has("template") && !(has("class") && has("type")) => {
                 "it needs class and type, or a template"
             }
-            "primitive" if has("template") && has("class") => "it has a template and a class",
+            "primitive" if has("template") && has("class") => {
+                "template and class are mutually exclusive"
+            }
             "primitive" | "template" if element.get("class") == Some("ocf") && !has("provider") => {
                 "an ocf agent needs a provider"
             }
@@ -446,7 +446,7 @@ impl<'a> Checker<'a> {
             {
                 "a resource cannot be ordered relative to itself; name another one in then"
             }
-            "rsc_order" if has("kind") && has("score") => "it has a kind and a score",
+            "rsc_order" if has("kind") && has("score") => "kind and score are mutually exclusive",
             "rsc_ticket" if !sets && !has("rsc") => "it needs rsc, or a <resource_set>",
             "fencing-level"
                 if !has("target") && !has("target-pattern") && !has("target-attribute") =>

@@ -334,11 +334,11 @@ impl Document {
     /// Adds or updates one object.
     pub fn put(&mut self, object: Object, mode: Mode) -> Result<(), SyntaxError> {
         if let Some(id) = ids::twice(&object.element) {
-            let what = format!("{}: the id {id:?} stands there twice", object.id());
+            let what = format!("{}: the id {id:?} is used twice", object.id());
             let mut named = object.references.iter().filter(|(name, _)| name == id);
             let again = named.nth(1).map_or(&object.name_span, |(_, span)| span);
             return Err(SyntaxError::at(again.clone(), what)
-                .cure("name each member once, and give each part an id of its own"));
+                .cure("list each member once, and give each element a unique id"));
         }
         match object.place {
             Place::Resource => self.put_resource(object, mode),
@@ -644,15 +644,16 @@ impl Document {
         if path.len() > 1 && holder != of && !self.together.lets_go(holder, id) {
             let parent = holder;
             return Err(
-                SyntaxError::at(span, format!("{id:?} is already a member of {parent:?}"))
-                    .cure(format!("take it out first: crm configure edit {parent}")),
+                SyntaxError::at(span, format!("{id:?} is already a member of {parent:?}")).cure(
+                    format!("remove it from there first: crm configure edit {parent}"),
+                ),
             );
         }
         let element = resources.at(&path).expect("the path was just found");
         if element.is("template") {
             return Err(
                 SyntaxError::at(span, format!("{id:?} is a template, not a resource"))
-                    .cure(format!("make a primitive from it: primitive ID @{id}")),
+                    .cure(format!("create a primitive from it: primitive ID @{id}")),
             );
         }
         Ok(element.clone())

@@ -79,8 +79,11 @@ pub struct Statement {
 /// Splits text into statements. Drops blank lines and comments that precede no statement.
 pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
     if let Some((at, c)) = forbidden(source) {
-        let message = format!("the character U+{:04X} can't stand in a CIB", u32::from(c));
-        return Err(SyntaxError::at(at..at + c.len_utf8(), message).cure("leave it out"));
+        let message = format!(
+            "the character U+{:04X} is not allowed in a CIB",
+            u32::from(c)
+        );
+        return Err(SyntaxError::at(at..at + c.len_utf8(), message).cure("remove it"));
     }
     if let Some((at, c)) = source.char_indices().find(|(_, c)| !fits_in_xml(*c)) {
         let text = format!(
@@ -212,7 +215,7 @@ fn words(source: &str, range: Range<usize>) -> Result<Vec<Word>, SyntaxError> {
     if let Some((mark, at)) = quote {
         return Err(
             SyntaxError::at(at..at + 1, format!("the quote {mark} is never closed")).cure(format!(
-                "close it with {mark}, or protect a lone quote with a backslash"
+                "close it with {mark}, or escape a literal quote with a backslash"
             )),
         );
     }

@@ -79,11 +79,11 @@ impl Secrets {
 
 /// Returns the error for a masked value whose original is unknown.
 pub fn unknown(name: &str) -> String {
-    format!("{name} has a mask for its value, and what it hides is not known")
+    format!("the value of {name} is masked, and the original value is unknown")
 }
 
 /// The hint for an unknown masked value.
-pub const CURE: &str = "give the value itself: show hides it, crm configure save FILE does not";
+pub const CURE: &str = "specify the real value: show masks it, crm configure save FILE does not";
 
 /// Whether any value in the element is masked.
 pub fn has_mask(element: &Element) -> bool {

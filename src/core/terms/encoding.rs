@@ -22,7 +22,7 @@ pub enum Illegible {
     #[error("line {0}: this is not text")]
     Binary(usize),
     /// The content does not match its byte order mark or declaration.
-    #[error("the file says that it is {0}, which it is not")]
+    #[error("the file declares the encoding {0}, but is not valid in it")]
     Wrong(&'static str),
     /// The XML declaration names an unsupported encoding.
     #[error("the encoding {0} is not known; convert the file to UTF-8")]

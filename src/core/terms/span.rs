@@ -9,7 +9,8 @@ pub const MAX_MS: u64 = u32::MAX as u64;
 /// Error for an invalid time span. Such a value is treated as 0.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{text}` is not a time span: write a number with ms, s, min or h behind it, or an ISO 8601 duration"
+    "`{text}` is not a time span: write a number followed by ms, s, min or h, or an ISO 8601 \
+     duration"
 )]
 pub struct InvalidSpan {
     text: String,

@@ -103,17 +103,18 @@ pub enum Problem {
         "entity &{0}; is not accepted; only &amp; &lt; &gt; &quot; &apos; and character references are"
     )]
     Entity(String),
-    #[error("&{0}; is no character that XML allows")]
+    #[error("&{0}; is not a valid XML character")]
     CharacterReference(String),
     #[error("a bare & in text; write &amp;")]
     BareAmpersand,
     #[error("character U+{0:04X} is not allowed in XML")]
     Character(u32),
     #[error(
-        "not UTF-8; if it is Latin-1, say so in the first line: <?xml version=\"1.0\" encoding=\"ISO-8859-1\"?>"
+        "not UTF-8; if it is Latin-1, declare that in the first line: <?xml version=\"1.0\" \
+         encoding=\"ISO-8859-1\"?>"
     )]
     Encoding,
-    #[error("the document says that it is {0}, which it is not")]
+    #[error("the document declares the encoding {0}, but is not valid in it")]
     OtherEncoding(String),
     #[error("encoding {0} is not supported; convert the document to UTF-8")]
     UnknownEncoding(String),
@@ -125,11 +126,11 @@ pub enum Problem {
     BareLess(String),
     #[error("</{found}> where </{expected}> belongs")]
     Mismatched { expected: String, found: String },
-    #[error("</{0}> without a beginning")]
+    #[error("</{0}> has no matching start tag")]
     Unopened(String),
     #[error("<{0}>, begun in line {1}, is not closed")]
     Unclosed(String, u32),
-    #[error("there must be one element around everything; here begins another one")]
+    #[error("the document has more than one root element")]
     SecondRoot,
     #[error("text outside of the document's element")]
     OutsideText,

@@ -40,9 +40,9 @@ pub enum XPathError {
         column: usize,
         problem: String,
     },
-    #[error("XPath `{text}`: it gives a value, not elements")]
+    #[error("XPath `{text}`: it evaluates to a value, not elements")]
     NotElements { text: String },
-    #[error("XPath `{text}` takes too long; name the path to what is looked for")]
+    #[error("XPath `{text}` takes too long; use a more specific path")]
     TooExpensive { text: String },
 }
 

@@ -30,13 +30,14 @@ impl fmt::Display for LeftOut {
             Self::Renamed(name) => write!(f, "the <node> with its id would be called `{name}`"),
             Self::Type(kind) => write!(
                 f,
-                "its <node> would have type=\"{kind}\", which no node has today (leave `type` out)"
+                "its <node> would have the unsupported type=\"{kind}\" (remove `type`)"
             ),
             Self::Behind(id, kind) => write!(
                 f,
-                "it would stand behind the <node> {id} of type=\"{kind}\", which no node has today (leave `type` out there)"
+                "it would follow <node> {id}, which has the unsupported type=\"{kind}\" (remove \
+                 `type` from that node)"
             ),
-            Self::Twice(id) => write!(f, "the <node> {id} would have its name, too"),
+            Self::Twice(id) => write!(f, "<node> {id} would have the same name"),
         }
     }
 }

@@ -15,7 +15,8 @@ impl Patch {
         };
         for (have, needed) in current.counters().into_iter().zip(source.counters()) {
             if have < needed {
-                let problem = format!("it was made for version {source}, this is {current}");
+                let problem =
+                    format!("it requires version {source}, but the current version is {current}");
                 return Err(Error::DiffFailed(problem));
             }
             if have > needed {
@@ -73,7 +74,7 @@ impl Patch {
     pub fn check_digest(&self, result: &Element) -> Result<(), Error> {
         match &self.digest {
             Some(expected) if *expected != digest::v2(result) => Err(Error::DiffFailed(
-                "the result does not have the digest it should have".into(),
+                "the digest of the result does not match".into(),
             )),
             _ => Ok(()),
         }
@@ -122,7 +123,9 @@ fn place_node(root: &mut Element, change: &Change) -> Result<(), Error> {
             let place = locate(root, path)?.ok_or_else(|| missing(path))?;
             let (parent, index) = parent_of(root, &place, path)?;
             if *position >= parent.nodes().len() {
-                return Err(Error::DiffFailed(format!("{path} has no place {position}")));
+                return Err(Error::DiffFailed(format!(
+                    "{path} cannot be moved to position {position}"
+                )));
             }
             let node = parent.nodes_mut().remove(index);
             parent.nodes_mut().insert(*position, node);
@@ -169,7 +172,7 @@ pub(super) fn locate(root: &Element, path: &str) -> Result<Option<Vec<usize>>, E
         place.push(index);
         at = at.nodes()[index]
             .as_element()
-            .expect("the test let only elements pass");
+            .expect("the predicate matches only elements");
     }
     Ok(Some(place))
 }

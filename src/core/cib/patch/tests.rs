@@ -72,7 +72,7 @@ fn inapplicable_patches_are_rejected() {
         ),
         (
             r#"<change operation="move" path="/cib/a[@id='1']" position="9"/>"#,
-            "has no place 9",
+            "cannot be moved to position 9",
         ),
         (
             r#"<change operation="move" path="/cib/a[@id='1']"/>"#,

@@ -28,7 +28,7 @@ impl Patch {
     pub fn from_element(root: &Element) -> Result<Self, Error> {
         let format = root.get("format");
         if !root.is("diff") || format != Some("2") {
-            let problem = "a patch is a <diff format=\"2\">; other formats are not known";
+            let problem = "a patch is a <diff format=\"2\">; other formats are not supported";
             return Err(Error::Invalid(problem.into()));
         }
         let version = root.child("version");
@@ -115,7 +115,7 @@ impl Change {
         let position = match element.get("position") {
             Some(text) => Some(
                 text.parse()
-                    .map_err(|_| invalid("its position is no number"))?,
+                    .map_err(|_| invalid("its position is not a number"))?,
             ),
             None => None,
         };

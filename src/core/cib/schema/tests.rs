@@ -61,7 +61,7 @@ fn errors_include_element_id_line_and_remedy() {
         (
             "<primitiv id=\"p\"/>",
             "",
-            "<primitiv id=\"p\"> (line 3): it may not stand in <resources>, only primitive, template",
+            "<primitiv id=\"p\"> (line 3): it is not allowed in <resources>, which allows only primitive, template",
         ),
         (
             "<primitive id=\"p\"/>",
@@ -81,12 +81,12 @@ fn errors_include_element_id_line_and_remedy() {
         (
             "<primitive id=\"1p\" class=\"lsb\" type=\"y\"/>",
             "",
-            "`1p` is no id; begin with a letter or _",
+            "`1p` is not a valid id; begin with a letter or _",
         ),
         (
             "<primitive id=\"p\" class=\"lsb\" type=\"y\" klass=\"z\"/>",
             "",
-            "there is no attribute klass, only id, class",
+            "unknown attribute klass; expected one of id, class",
         ),
         (
             "<primitive id=\"p\" template=\"t\"/>",

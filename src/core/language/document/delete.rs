@@ -36,7 +36,7 @@ impl Document {
                     .find_map(Element::id);
                 if let Some(holder) = holder {
                     return Err(format!(
-                        "the role {id:?} is given to {holder:?}; delete or edit that first"
+                        "the role {id:?} is assigned to {holder:?}; delete or edit that first"
                     ));
                 }
             }

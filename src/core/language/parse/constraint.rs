@@ -135,7 +135,7 @@ pub(super) fn order(
         let Some(kind) = kind else {
             return Err(SyntaxError::at(
                 word.span.clone(),
-                format!("{text:?} is no kind of order"),
+                format!("{text:?} is not a valid order kind"),
             )
             .cure("one of Mandatory:, Optional:, Serialize:"));
         };
@@ -186,10 +186,11 @@ pub(super) fn ticket(
     let id = cursor.id("ticket constraint")?;
     let word = cursor.next("the ticket with a colon, for example ticketA:")?;
     let Some(ticket) = word.text.strip_suffix(':').filter(|text| !text.is_empty()) else {
-        return Err(
-            SyntaxError::at(word.span.clone(), format!("{:?} is no ticket", word.text))
-                .cure("write its name with a colon, for example ticketA:"),
-        );
+        return Err(SyntaxError::at(
+            word.span.clone(),
+            format!("{:?} is not a ticket", word.text),
+        )
+        .cure("write its name with a colon, for example ticketA:"));
     };
     let mut element = Element::new("rsc_ticket")
         .with("id", &id.text)
@@ -276,11 +277,14 @@ impl Sets {
                 match piece.text.as_str() {
                     "(" | "[" => {
                         if let Some((earlier, _)) = &open {
-                            return Err(SyntaxError::at(piece.span.clone(), "a set within a set")
-                                .cure(format!(
-                                    "close the set that began with {:?} first",
-                                    earlier.text
-                                )));
+                            return Err(SyntaxError::at(
+                                piece.span.clone(),
+                                "sets cannot be nested",
+                            )
+                            .cure(format!(
+                                "close the set that began with {:?} first",
+                                earlier.text
+                            )));
                         }
                         self.explicit = true;
                         self.fresh = true;
@@ -296,8 +300,11 @@ impl Sets {
                                     .cure("name at least one resource in it"));
                             }
                             _ => {
-                                return Err(SyntaxError::at(piece.span, "this closes no set")
-                                    .cure("sets are written ( a b ) or [ a b ]"));
+                                return Err(SyntaxError::at(
+                                    piece.span,
+                                    "unmatched closing bracket",
+                                )
+                                .cure("sets are written ( a b ) or [ a b ]"));
                             }
                         }
                         self.fresh = true;
@@ -352,7 +359,7 @@ impl Sets {
         if !super::is_id(name) {
             return Err(SyntaxError::at(
                 word.span.clone(),
-                format!("{:?} is no resource", word.text),
+                format!("{:?} is not a valid resource name", word.text),
             )
             .cure(format!(
                 "write RESOURCE or RESOURCE:{}",
@@ -370,10 +377,10 @@ impl Sets {
         let suffix = suffix.unwrap_or_default();
         Err(SyntaxError::at(
             word.span.clone(),
-            format!("{suffix:?} is no {}", self.suffix),
+            format!("{suffix:?} is not a valid {}", self.suffix),
         )
         .cure(if self.suffix == "role" {
-            "one of Started, Stopped, Promoted, Unpromoted (Master and Slave of old)"
+            "one of Started, Stopped, Promoted, Unpromoted (formerly Master and Slave)"
         } else {
             "one of start, stop, promote, demote"
         }))
@@ -396,7 +403,7 @@ impl Sets {
         if open.is_none() && self.fresh {
             return Err(SyntaxError::at(
                 word.span.clone(),
-                format!("{:?} belongs to no set", word.text),
+                format!("{:?} is outside of any set", word.text),
             )
             .cure("write it within the brackets of its set"));
         }

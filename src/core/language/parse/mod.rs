@@ -260,7 +260,7 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
         word => {
             let error = SyntaxError::at(
                 keyword.span.clone(),
-                format!("{word:?} is no kind of object"),
+                format!("{word:?} is not an object type"),
             );
             return Err(match meant(word, KEYWORDS.iter().copied()) {
                 Some(meant) => error.cure(format!("did you mean {meant:?}?")),
@@ -337,7 +337,7 @@ fn raw(statement: &Statement) -> Result<(Place, Element), SyntaxError> {
             .cure("give it an id=\"...\"")),
         None => Err(SyntaxError::at(
             statement.span.clone(),
-            format!("<{tag}> is no object of the configuration"),
+            format!("<{tag}> is not a configuration object"),
         )
         .cure("one of primitive, template, group, clone, bundle, tag, a constraint, cluster_property_set")),
     }

@@ -28,7 +28,7 @@ pub(super) fn node(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     if name.is_empty() || word.pair().is_some() {
         return Err(SyntaxError::at(
             word.span.clone(),
-            format!("{:?} is no name of a node", word.text),
+            format!("{:?} is not a valid node name", word.text),
         )
         .cure("node [ID:] NAME[:TYPE] [attributes NAME=VALUE ...] [utilization NAME=VALUE ...]"));
     }
@@ -36,7 +36,7 @@ pub(super) fn node(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     if let Some(kind) = kind.filter(|kind| *kind != "normal") {
         if !matches!(kind, "member" | "ping" | "remote") {
             return Err(
-                SyntaxError::at(word.span.clone(), format!("{kind:?} is no type of node"))
+                SyntaxError::at(word.span.clone(), format!("{kind:?} is not a node type"))
                     .cure("one of member, remote, ping"),
             );
         }
@@ -75,7 +75,7 @@ pub(super) fn tag(
         element.push(Element::new("obj_ref").with("id", &member.text));
     }
     if !element.has_children() {
-        return Err(cursor.missing("what the tag stands for"));
+        return Err(cursor.missing("the objects to tag"));
     }
     Ok(element)
 }
@@ -117,7 +117,7 @@ pub(super) fn topology(
         if word.text.split(',').any(|device| !super::is_id(device)) {
             return Err(SyntaxError::at(
                 word.span.clone(),
-                format!("{:?} names no fence devices", word.text),
+                format!("{:?} is not a list of fence devices", word.text),
             )
             .cure("write NODE: DEVICE[,DEVICE...] ..., without blanks around commas"));
         }
@@ -169,9 +169,9 @@ pub(super) fn role(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
         if !matches!(word.text.as_str(), "read" | "write" | "deny") {
             return Err(SyntaxError::at(
                 word.span.clone(),
-                format!("{:?} is no access right", word.text),
+                format!("{:?} is not a permission", word.text),
             )
-            .cure("one of read, write, deny, then what it holds for"));
+            .cure("one of read, write, deny, followed by its target"));
         }
         cursor.skip();
         for permission in permissions(cursor, &word.text)? {
@@ -210,10 +210,12 @@ fn permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, Synt
             ("xpath", Some(path)) => {
                 if let Some(bare) = without_quotes(path) {
                     let text = format!(
-                        "`{bare}` compares an attribute with an element, which is never equal: its quotes are gone"
+                        "`{bare}` compares an attribute with an element and never matches: its \
+                         quotes are missing"
                     );
                     return Err(SyntaxError::at(word.span.clone(), text).cure(
-                        "a shell takes one pair of quotes away and crm the next: \"xpath:\\\"//nvpair[@name='ip']\\\"\"",
+                        "the shell strips one pair of quotes and crm another: \
+                         \"xpath:\\\"//nvpair[@name='ip']\\\"\"",
                     ));
                 }
                 element.set("xpath", path);
@@ -226,7 +228,7 @@ fn permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, Synt
                 None => {
                     return Err(SyntaxError::at(
                         word.span.clone(),
-                        format!("{:?} names nothing that rights can hold for", word.text),
+                        format!("{:?} is not a valid permission target", word.text),
                     )
                     .cure("xpath:PATH, ref:ID, type:TAG, attr:NAME, or one of meta: params: utilization: location: property node nodeattr nodeutil status cib"));
                 }
@@ -236,7 +238,7 @@ fn permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, Synt
         cursor.skip();
     }
     if found.is_empty() {
-        return Err(cursor.missing("what the right holds for, for example ref:ID"));
+        return Err(cursor.missing("the permission's target, for example ref:ID"));
     }
     Ok(found)
 }

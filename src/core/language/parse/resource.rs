@@ -60,7 +60,7 @@ fn agent_name(word: &Word, element: &mut Element) -> Result<(), SyntaxError> {
             .cure("for example ocf:heartbeat:IPaddr2, systemd:nginx or stonith:fence_ipmilan"))
     };
     if word.pair().is_some() || parts.iter().any(|part| part.is_empty()) {
-        return bad(format!("{:?} is no agent", word.text));
+        return bad(format!("{:?} is not a valid agent name", word.text));
     }
     let (class, provider, kind) = match parts.as_slice() {
         [kind] => ("ocf", Some("heartbeat"), (*kind).to_owned()),
@@ -68,7 +68,7 @@ fn agent_name(word: &Word, element: &mut Element) -> Result<(), SyntaxError> {
         ["ocf", provider, kind] => ("ocf", Some(*provider), (*kind).to_owned()),
         [class, rest @ ..] if CLASSES.contains(class) => (*class, None, rest.join(":")),
         [provider, kind] => ("ocf", Some(*provider), (*kind).to_owned()),
-        [class, ..] => return bad(format!("{class:?} is no class of agents")),
+        [class, ..] => return bad(format!("{class:?} is not an agent class")),
         [] => return bad("an agent is missing".to_owned()),
     };
     element.set("class", class);
@@ -125,7 +125,8 @@ pub(super) fn parts(
                     // Reject the pair; it would otherwise become an agent parameter.
                     let what = format!("{:?} is not expected here", word.text);
                     return Err(SyntaxError::at(word.span.clone(), what).cure(
-                        "operations takes $id=ID or $id-ref=ID; a shell takes $id away unless it stands in single quotes",
+                        "operations takes $id=ID or $id-ref=ID; use single quotes so that the \
+                         shell does not expand $id",
                     ));
                 }
                 ops = Some(found);
@@ -300,7 +301,7 @@ pub(super) fn bundle(
             _ => {
                 return Err(SyntaxError::at(
                     word.span.clone(),
-                    format!("{keyword:?} is no part of a bundle"),
+                    format!("{keyword:?} is not a bundle keyword"),
                 )
                 .cure("one of docker, podman, rkt, network, storage, meta, primitive"));
             }

@@ -113,8 +113,10 @@ fn named<'a>(word: &Word, name: &'a str) -> Result<(Option<&'a str>, &'a str), S
     match rest.split_once(':') {
         Some((id, name)) if is_id(id) && !name.is_empty() => Ok((Some(id), name)),
         _ => Err(
-            SyntaxError::at(word.span.clone(), format!("{name:?} is not expected here"))
-                .cure("$id=ID and $id-ref=ID stand directly after params, meta, op, ...; a single value that others use is $ID:NAME=VALUE"),
+            SyntaxError::at(word.span.clone(), format!("{name:?} is not expected here")).cure(
+                "$id=ID and $id-ref=ID must directly follow params, meta, op, ...; write a \
+                     shared value as $ID:NAME=VALUE",
+            ),
         ),
     }
 }
@@ -204,7 +206,7 @@ pub(super) fn rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
 
 /// Builds the error for an invalid score.
 pub(super) fn bad_score(word: &Word) -> SyntaxError {
-    SyntaxError::at(word.span.clone(), format!("{:?} is no score", word.text))
+    SyntaxError::at(word.span.clone(), format!("{:?} is not a score", word.text))
         .cure("a score is a whole number or [-]inf with a colon, for example 100: or -inf:")
 }
 
@@ -237,7 +239,7 @@ fn expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     {
         return Err(SyntaxError::at(
             word.span.clone(),
-            format!("{:?} is no comparison", word.text),
+            format!("{:?} is not a comparison", word.text),
         )
         .cure("[string:|integer:|number:|version:] and one of lt, gt, lte, gte, eq, ne"));
     }
@@ -318,7 +320,7 @@ fn date(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
         other => {
             return Err(SyntaxError::at(
                 word.span.clone(),
-                format!("{other:?} is no date expression"),
+                format!("{other:?} is not a date expression"),
             )
             .cure(
                 "date lt END, date gt START, date in start=START end=END, or date spec hours=9-16",

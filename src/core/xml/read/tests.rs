@@ -49,10 +49,10 @@ fn errors_report_position_and_cause() {
             "<a>",
             "line 1, column 4: <a>, begun in line 1, is not closed",
         ),
-        ("</a>", "line 1, column 1: </a> without a beginning"),
+        ("</a>", "line 1, column 1: </a> has no matching start tag"),
         (
             "<a/><b/>",
-            "line 1, column 5: there must be one element around everything; here begins another one",
+            "line 1, column 5: the document has more than one root element",
         ),
         (
             "<a/>x",
@@ -68,7 +68,10 @@ fn errors_report_position_and_cause() {
             "line 2, column 5: entity &x; is not accepted",
         ),
         ("<a>&x;</a>", "line 1, column 4: entity &x; is not accepted"),
-        ("<a b='&#0;'/>", "line 1, column 7: &#0; is no character"),
+        (
+            "<a b='&#0;'/>",
+            "line 1, column 7: &#0; is not a valid XML character",
+        ),
         (
             "<a b='<'/>",
             "line 1, column 7: a bare < in the value of attribute b",

@@ -135,7 +135,7 @@ pub(super) fn parse(text: &str) -> Result<Expr, Problem> {
     let expr = parser.or()?;
     match parser.tokens.get(parser.next) {
         None => Ok(expr),
-        Some((at, _)) => Err((*at, "something that does not belong there".into())),
+        Some((at, _)) => Err((*at, "unexpected token".into())),
     }
 }
 

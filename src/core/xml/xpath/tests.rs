@@ -109,13 +109,10 @@ fn invalid_expressions_report_errors() {
         ),
         ("//a[", "an element"),
         ("//a[@b='x]", "a quote that is not closed at character 8"),
-        (
-            "//a]",
-            "something that does not belong there at character 4",
-        ),
+        ("//a]", "unexpected token at character 4"),
         ("foo()", "function `foo` is not supported at character 1"),
         ("//a[count()]", "`count` with 0 arguments"),
-        ("1+1", "it gives a value, not elements"),
+        ("1+1", "it evaluates to a value, not elements"),
         ("following::a", "no axis `following`"),
     ] {
         let found = find(xpath);
