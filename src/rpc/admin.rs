@@ -61,7 +61,7 @@ pub async fn serve(
             .serve_with_incoming_shutdown(UnixListenerStream::new(listener), end)
             .await;
         if let Err(e) = served {
-            tracing::error!("no longer listening for tools: {e}");
+            tracing::error!("admin socket listener failed: {e}");
         }
     });
     Ok(Listening::at(Vec::new(), stop))
@@ -74,7 +74,7 @@ fn bind(socket: &Path) -> std::io::Result<UnixListener> {
     // A socket without a listener is left over from a killed daemon.
     if let Ok(there) = std::fs::symlink_metadata(socket) {
         if !there.file_type().is_socket() {
-            return Err(std::io::Error::other("something else has this name"));
+            return Err(std::io::Error::other("the path exists and is not a socket"));
         }
         if std::os::unix::net::UnixStream::connect(socket).is_ok() {
             return Err(std::io::Error::other("another daemon listens on it"));
@@ -99,8 +99,9 @@ impl Door {
     ) -> Result<(Caller, Grant, AdminRequest), Refusal> {
         let info = request.extensions().get::<UdsConnectInfo>();
         let peer = info.and_then(|info| info.peer_cred);
-        let peer =
-            peer.ok_or_else(|| Refusal::Status("the kernel does not say who asks".into()))?;
+        let peer = peer.ok_or_else(|| {
+            Refusal::Status("cannot get the peer credentials of the client".into())
+        })?;
         let admin_group = self.admin_group.clone();
         let caller = tokio::task::spawn_blocking(move || {
             Caller::known(peer.uid(), Some(peer.gid()), &admin_group)
@@ -279,7 +280,7 @@ fn no_permission(socket: &str) -> Error {
     Error::Refused {
         exit: CrmExit::INSUFFICIENT_PRIV,
         message: format!(
-            "permission denied: uid {uid} may not enter the directory of {socket}; run it as root"
+            "permission denied: uid {uid} cannot access the directory of {socket}; run it as root"
         ),
     }
 }
@@ -291,7 +292,7 @@ fn too_large(bytes: usize) -> Error {
     Error::Refused {
         exit: CrmExit::DATA,
         message: format!(
-            "the request has {} MiB and at most {} MiB are taken: make the change in smaller parts",
+            "the request is {} MiB and the limit is {} MiB: make the change in smaller parts",
             mib(bytes),
             mib(REQUEST_BYTES)
         ),
@@ -315,7 +316,7 @@ pub fn call_blocking(
     limit: Duration,
 ) -> Result<AdminAnswer, Error> {
     let mut answers = call_all_blocking(socket, std::slice::from_ref(request), limit)?;
-    Ok(answers.pop().expect("one answer to one question"))
+    Ok(answers.pop().expect("one response per request"))
 }
 
 /// Sends several requests concurrently over one connection, from a tool that has no async runtime.

@@ -132,7 +132,8 @@ impl Authkey {
             return Err(Error::Config {
                 path: path.display().to_string(),
                 detail: format!(
-                    "{} bytes are too short for a secret: remove it from all nodes, and the cluster makes one",
+                    "{} bytes are too short for a secret: remove the file from all nodes, and the \
+                     cluster will generate one",
                     bytes.len()
                 ),
             });

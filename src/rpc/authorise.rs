@@ -90,7 +90,7 @@ pub fn authorise(
         cure.push_str(&format!(
             ", or grant it a role with {target} and `enable-acl=true`"
         ));
-        return deny("it is no administrator and ACLs are off", cure);
+        return deny("the user is not an administrator and ACLs are off", cure);
     }
     if caller.admin && caller.is_trusted() {
         return Ok(Grant::All);
@@ -109,15 +109,15 @@ pub fn authorise(
         Needed::Role => {
             let target = format!("`acl_target id=\"{}\"`", caller.user);
             let cure = format!(", or grant it a role with {target}");
-            deny("no ACL in the CIB is about it", cure)
+            deny("no ACL in the CIB applies to the user", cure)
         }
         Needed::ReadAll => deny(
-            "this shows what may be hidden from it",
-            ", or grant it a role that reads /cib, and deny it nothing".into(),
+            "the response may contain data that is hidden from the user",
+            ", or grant it a role that reads /cib and has no deny permissions".into(),
         ),
         Needed::WriteStatus => deny(
             "this changes the status",
-            ", or grant it a role that writes /cib/status, and deny it nothing".into(),
+            ", or grant it a role that writes /cib/status and has no deny permissions".into(),
         ),
         Needed::Administrator => deny(
             "with `enable-acl`, only root and hacluster may do this",

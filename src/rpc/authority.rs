@@ -87,7 +87,7 @@ impl Authority {
     /// # Errors
     /// Fails if either is missing.
     pub fn from_pem(pem: &str) -> Result<Self, Error> {
-        let ca = tls::certificate(pem.as_bytes(), "the authority's certificate")?;
+        let ca = tls::certificate(pem.as_bytes(), "the CA certificate")?;
         Self::of(ca, KeyPair::from_pem(pem).map_err(crypto)?)
     }
 
@@ -96,7 +96,7 @@ impl Authority {
         match fits {
             true => Ok(Self { ca, key }),
             false => Err(Error::Tls(
-                "the authority's key does not fit its certificate".into(),
+                "the CA key does not match its certificate".into(),
             )),
         }
     }

@@ -29,7 +29,7 @@ pub struct Behalf {
 
 impl From<Behalf> for AdminRequest {
     fn from(behalf: Behalf) -> Self {
-        let body = serde_json::to_value(behalf).expect("our own types have no map with odd keys");
+        let body = serde_json::to_value(behalf).expect("our types have only string map keys");
         Self::Call(NAME.to_owned(), body)
     }
 }
@@ -44,7 +44,7 @@ impl Behalf {
             AdminRequest::Call(name, body) if name == NAME => {
                 let read = serde_json::from_value(body.clone());
                 read.map(Some)
-                    .map_err(|e| format!("the question can't be read: {e}"))
+                    .map_err(|e| format!("failed to decode the request: {e}"))
             }
             _ => Ok(None),
         }
@@ -76,7 +76,8 @@ pub(super) fn vouched(uid: u32, says: &Caller, admin_group: &str) -> Result<Call
         return Ok(Caller::known(uid, None, admin_group));
     }
     Err(format!(
-        "user `{}` may not ask for others: run it as root, or as `hacluster` in the group `{admin_group}`",
+        "user `{}` may not act on behalf of other users: run it as root, or as `hacluster` in the \
+         group `{admin_group}`",
         says.user
     ))
 }

@@ -64,7 +64,7 @@ macro_rules! calls {
                 let (name, body) = match call {
                     $($calls::$call(body) => ($name, serde_json::to_value(body)),)*
                 };
-                let body = body.expect("our own types have no map with odd keys");
+                let body = body.expect("our types have only string map keys");
                 Self::Call(name.to_owned(), body)
             }
         }

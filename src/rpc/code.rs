@@ -77,7 +77,7 @@ impl FromStr for Code {
         match code.len() == LENGTH && code.chars().all(known) {
             true => Ok(Self(code)),
             false => Err(Error::BadToken(
-                "a code has four times four letters or digits",
+                "a code has four groups of four letters or digits",
             )),
         }
     }
@@ -115,7 +115,7 @@ impl FromStr for ShortToken {
         let (address, code) = text
             .trim()
             .rsplit_once('/')
-            .ok_or(Error::BadToken("it does not begin as one"))?;
+            .ok_or(Error::BadToken("it has the wrong format"))?;
         Ok(Self {
             code: code.parse()?,
             address: parse_address(address, PORT)?,
@@ -193,7 +193,8 @@ impl Tries {
             message: message.into(),
         };
         if wrong.len() >= TRIES {
-            let why = "too many wrong codes within a minute: wait for one, or use the long form that `systole token` prints";
+            let why = "too many wrong codes within a minute: wait a minute, or use the long form that \
+                 `systole token` prints";
             return Err(refused(CrmExit::INSUFFICIENT_PRIV, why));
         }
         let now_s = clock::wall_s();
@@ -202,12 +203,13 @@ impl Tries {
             open.filter(|it| is_proven(&ask.proof, &prove(&it.hash, ASKS, ask.nonce, "")));
         let Some(record) = known.next() else {
             wrong.push(now);
-            let why = "no token has this code: it is mistyped, or its time is over; `systole token --short` makes another one";
+            let why = "no token has this code: it is mistyped or has expired; create another with \
+                 `systole token --short`";
             return Err(refused(CrmExit::INSUFFICIENT_PRIV, why));
         };
         let token = Token::open(state, ca, record.expires_s)?;
         let rest = serde_json::to_string(&Rest { token, now_s })
-            .map_err(|e| Error::Tls(format!("the token can't be written: {e}")))?;
+            .map_err(|e| Error::Tls(format!("failed to serialize the token: {e}")))?;
         let proof = hex(&prove(&record.hash, TELLS, ask.nonce, &rest));
         Ok(Told { rest, proof })
     }
@@ -239,17 +241,17 @@ impl ShortToken {
             Ok(JoinAnswer::Refused { exit, message }) => {
                 return Err(Error::Refused { exit, message });
             }
-            _ => return Err(Error::Tls("the member answered something else".into())),
+            _ => return Err(Error::Tls("unexpected response from the member".into())),
         };
         if !is_proven(&told.proof, &prove(&hash, TELLS, nonce, &told.rest)) {
             let why = format!(
-                "{} does not know this code, and is no member of that cluster",
+                "{} does not know this code, so it is not a member of that cluster",
                 self.address
             );
             return Err(Error::Tls(why));
         }
         let rest: Rest = serde_json::from_str(&told.rest)
-            .map_err(|e| Error::Tls(format!("the member's answer is not understood: {e}")))?;
+            .map_err(|e| Error::Tls(format!("failed to decode the member's response: {e}")))?;
         let mut token = rest.token;
         token.secret = secret;
         Ok(Whole {

@@ -286,7 +286,7 @@ impl Common {
         let state = self.raft.local();
         let entry = state.history.get(number).ok_or_else(|| Error::Refused {
             exit: CrmExit::NO_SUCH,
-            message: format!("change {number} is not remembered: see `crm cib log`"),
+            message: format!("change {number} is not in the history: see `crm cib log`"),
         })?;
         Ok(AdminAnswer::History(vec![entry.as_ref().clone()]))
     }
@@ -317,12 +317,12 @@ impl Common {
         let Some(trial) = &state.trial else {
             return Err(Error::Refused {
                 exit: CrmExit::NO_SUCH,
-                message: "no change waits to be confirmed: `crm cib log` shows what was changed"
+                message: "no change is awaiting confirmation: `crm cib log` shows what was changed"
                     .into(),
             });
         };
         let comment = match (comment, keep) {
-            ("", false) => format!("change {} taken back", trial.number),
+            ("", false) => format!("change {} rolled back", trial.number),
             (comment, _) => comment.to_owned(),
         };
         let origin = cib::Origin {

@@ -9,7 +9,7 @@ use super::wire::Frame;
 /// Encodes a typed message as a frame.
 pub(super) fn frame(message: &impl Serialize) -> Frame {
     Frame {
-        body: serde_json::to_vec(message).expect("our own types have no map with odd keys"),
+        body: serde_json::to_vec(message).expect("our types have only string map keys"),
         data: Bytes::new(),
     }
 }

@@ -48,8 +48,9 @@ impl RemoteConfig {
             return Err(Error::Refused {
                 exit: CrmExit::CONFIG,
                 message: format!(
-                    "this machine is no remote node: make a token with `systole token --remote NAME` on a member, and give \
-                     it to `systole remote join TOKEN` here ({} is missing)",
+                    "this machine is not a remote node: create a token with `systole token \
+                     --remote NAME` on a member, then run `systole remote join TOKEN` here ({} is \
+                     missing)",
                     path.display()
                 ),
             });
@@ -127,7 +128,9 @@ impl Doorkeeper {
         let name = state.tokens.get(&hash).and_then(|t| t.remote.clone());
         let name = name.ok_or_else(|| Error::Refused {
             exit: CrmExit::EXPIRED,
-            message: "the token is gone: make a new one with `systole token --remote NAME`".into(),
+            message:
+                "the token no longer exists: create a new one with `systole token --remote NAME`"
+                    .into(),
         })?;
         let (authority, ca) = self.authority(&state)?;
         let until_s = good_until(&state.cib, clock::wall_s());
@@ -194,12 +197,12 @@ pub async fn enrol(paths: &Paths, token: &Token) -> Result<RemoteConfig, Error> 
         speaks: Level::OURS,
     };
     let JoinAnswer::Enrolled(enrolled) = knock(token, &request).await? else {
-        return Err(Error::Tls("the cluster answered something else".into()));
+        return Err(Error::Tls("unexpected response from the cluster".into()));
     };
     let ca = tls::certificate(enrolled.ca.as_bytes(), "the cluster's certificate")?;
     if tls::fingerprint(&ca) != token.ca_fingerprint {
         return Err(Error::Tls(
-            "the cluster's answer does not fit the token".into(),
+            "the cluster's response does not match the token".into(),
         ));
     }
     let config = enrolled.settle(paths, token.cluster, &key)?;

@@ -225,8 +225,10 @@ impl Doorkeeper {
         let mut all = all.filter(|it| wanted.is_none_or(|w| w.fingerprint == it.fingerprint()));
         let authority = all.next().ok_or_else(|| Error::Refused {
             exit: CrmExit::UNSATISFIED,
-            message: "this member can't sign at the moment, as the cluster's authority is being replaced: ask another one"
-                .into(),
+            message:
+                "this member can't sign at the moment because the cluster CA is being rotated: \
+                 try another member"
+                    .into(),
         })?;
         let first = authority.fingerprint();
         let others = state.authorities.iter();
@@ -352,7 +354,7 @@ pub(super) fn decode(base64: &str) -> Result<Vec<u8>, Error> {
     use base64::Engine as _;
     base64::engine::general_purpose::STANDARD
         .decode(base64)
-        .map_err(|e| Error::Tls(format!("the signing request is garbled: {e}")))
+        .map_err(|e| Error::Tls(format!("the signing request is malformed: {e}")))
 }
 
 /// Joins the cluster that issued the token. Runs before the daemon is started. Can be retried after
@@ -381,14 +383,14 @@ pub async fn join(paths: &Paths, joining: Joining) -> Result<NodeConfig, Error> 
         speaks: Level::OURS,
     };
     let JoinAnswer::Welcome(welcome) = knock(token, &request).await? else {
-        return Err(Error::Tls("the cluster answered something else".into()));
+        return Err(Error::Tls("unexpected response from the cluster".into()));
     };
     let welcome = *welcome;
     let ca = tls::certificate(welcome.ca.as_bytes(), "the cluster's certificate")?;
     let own = tls::certificate(welcome.certificate.as_bytes(), "this node's certificate")?;
     if tls::fingerprint(&ca) != token.ca_fingerprint || tls::node_of(&own) != Some(welcome.id) {
         return Err(Error::Tls(
-            "the cluster's answer does not fit the token".into(),
+            "the cluster's response does not match the token".into(),
         ));
     }
     if let Some(ca_key) = &welcome.ca_key {

@@ -182,7 +182,7 @@ impl Keyring {
         // `node.key` is now ignored, so a crash before its removal is harmless.
         match std::fs::remove_file(data.join("node.key")) {
             Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-                tracing::warn!("the former node.key is still there: {e}");
+                tracing::warn!("failed to remove the old node.key: {e}");
             }
             _ => {}
         }
@@ -228,8 +228,9 @@ pub fn renew_if_ended(
         .find(|it| Some(it.fingerprint()) == issuer);
     let Some(authority) = authority else {
         return Err(Error::Tls(format!(
-            "this node's certificate has ended, {} It can't make a new one, and no other node will talk to it: take it \
-             out (`crm cluster remove`) and let it join again",
+            "this node's certificate has expired, {} The node can't issue a new one, and other \
+             nodes will reject its connections: remove it (`crm cluster remove`) and let it join \
+             again",
             tls::by_clock(now_s)
         )));
     };
@@ -241,7 +242,7 @@ pub fn renew_if_ended(
         until_s,
     };
     keyring.replace(&key, &authority.sign(&key.request, issue)?)?;
-    tracing::warn!("this node's certificate had ended: it has a new one");
+    tracing::warn!("this node's certificate had expired; issued a new one");
     Ok(())
 }
 

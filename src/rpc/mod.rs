@@ -110,7 +110,8 @@ pub enum Error {
     },
     /// A malformed join token.
     #[error(
-        "this is no join token ({0}): make one with `systole token` on a member, and copy all of it"
+        "this is not a join token ({0}): create one with `systole token` on a member, and copy \
+         all of it"
     )]
     BadToken(&'static str),
     /// The cluster rejected the request.

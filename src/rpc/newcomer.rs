@@ -168,8 +168,8 @@ async fn introduce_at(
     let request = known.ok_or_else(|| Error::Refused {
         exit: CrmExit::INSUFFICIENT_PRIV,
         message: format!(
-            "{address} is not {name}, or its host has another {AUTHKEY} than this node: copy one to all nodes, or remove \
-             it everywhere, and the cluster makes one"
+            "{address} is not {name}, or its host has a different {AUTHKEY} than this node: copy \
+             one to all nodes, or remove it everywhere so that the cluster generates one"
         ),
     })?;
     let certificate = sign(&request).map_err(Error::Tls)?;
@@ -222,7 +222,7 @@ pub async fn await_name(
                 continue;
             }
             Ok((from, Err(_))) => {
-                tracing::warn!("refused a connection from {from}: it says nothing");
+                tracing::warn!("refused a connection from {from}: handshake timed out");
                 continue;
             }
             Err(_) => continue,
@@ -246,7 +246,8 @@ async fn listen(addresses: &[SocketAddr]) -> Result<TcpListener, Error> {
         match TcpListener::bind(address).await {
             Ok(listener) => {
                 tracing::info!(
-                    "this container has no certificate yet: a member of the cluster brings it to {address}"
+                    "this container has no certificate yet: waiting on {address} for a cluster \
+                     member to issue one"
                 );
                 return Ok(listener);
             }
@@ -309,7 +310,9 @@ impl Here {
         let shown = session.peer_certificates().and_then(<[_]>::first);
         if self.strict && shown.and_then(|it| tls::node_of(it)).is_none() {
             // Remote nodes have certificates from the same CA.
-            return Err(std::io::Error::other("its certificate is no member's"));
+            return Err(std::io::Error::other(
+                "the peer's certificate is not a member certificate",
+            ));
         }
         let channel = session.export_keying_material([0; 32], LABEL, None);
         let channel: [u8; 32] = channel.map_err(std::io::Error::other)?;
@@ -318,7 +321,7 @@ impl Here {
         if !proofs.any(|it| self.secret.is_proven(Side::Member, &channel, it)) {
             say(&mut stream, &Answer::Strange).await?;
             return Err(std::io::Error::other(
-                "it does not know the secret in the authkey of this container's host",
+                "the peer does not know the secret in the authkey of this container's host",
             ));
         }
         let known = Answer::Known {
@@ -345,7 +348,7 @@ async fn say<T: Serialize>(
 async fn hear<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<T> {
     let length = stream.read_u32().await?;
     if length > LONGEST {
-        return Err(std::io::Error::other("it says too much at once"));
+        return Err(std::io::Error::other("the message exceeds the size limit"));
     }
     let mut word = vec![0; length as usize];
     stream.read_exact(&mut word).await?;

@@ -306,12 +306,13 @@ impl NodeConfig {
         different.dedup();
         if !(1..=3).contains(&devices.len()) || different.len() < devices.len() {
             return Some(
-                "[sbd] wants one, two or three different disks: devices = [\"/dev/disk/by-id/...\"]",
+                "[sbd] requires one, two or three different disks: devices = \
+                 [\"/dev/disk/by-id/...\"]",
             );
         }
         self.watchdog.is_none().then_some(
-            "[sbd] wants a [watchdog], which ends this machine when its disks and its peers are out of reach: write \
-             [watchdog] and device = \"/dev/watchdog\" before it",
+            "[sbd] requires a [watchdog], which resets this node when its disks and peers are \
+             unreachable: add [watchdog] and device = \"/dev/watchdog\" before it",
         )
     }
 
@@ -434,7 +435,7 @@ pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
     let known = serde_ignored::deserialize(settings, |name| unknown.push(name.to_string()));
     for name in unknown {
         tracing::warn!(
-            "{}: `{name}` is not a setting of this release, and does nothing here",
+            "{}: `{name}` is not a setting of this release and is ignored",
             path.display()
         );
     }

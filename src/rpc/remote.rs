@@ -198,9 +198,10 @@ fn not_known(word: &serde_json::Value) -> Option<ToRemote> {
     let number = word.get("Ask")?.get(0)?.as_u64()?;
     let answer = AdminAnswer::Failed {
         exit: CrmExit::UNIMPLEMENTED,
-        message: "the member that this remote node is connected to is of another release and does not know the request: \
-                  install the same one on both"
-            .into(),
+        message:
+            "the member that this remote node is connected to runs a different release and does \
+             not support the request: install the same release on both"
+                .into(),
     };
     Some(ToRemote::Answer(number, Box::new(answer)))
 }
@@ -237,7 +238,7 @@ where
                 Ok(Some(frame)) => match understand(&frame) {
                     Ok(word) => word,
                     Err(strange) => {
-                        tracing::warn!("a word of another release is skipped");
+                        tracing::warn!("ignoring an unknown message from a different release");
                         if let (Some(answer), Some(out)) = (unknown(&strange), out.upgrade()) {
                             // A peer that has disconnected needs no response.
                             let _ = out.send(answer).await;
@@ -245,7 +246,7 @@ where
                         continue;
                     }
                 },
-                Ok(None) => Err("the other end hung up".to_owned()),
+                Ok(None) => Err("the peer closed the connection".to_owned()),
                 Err(e) => Err(why(&e)),
             };
             let last = word.is_err();
@@ -359,12 +360,12 @@ impl RemoteKeys {
     pub fn replace(&self, certificate: &str) -> Result<(), Error> {
         let mut new = self.inner.new.lock().expect("no panic while held");
         let key = new.as_ref();
-        let key = key.ok_or_else(|| Error::Tls("no certificate was asked for".into()))?;
+        let key = key.ok_or_else(|| Error::Tls("no certificate was requested".into()))?;
         let pair = key.key_pem.clone() + certificate;
         let mut current = self.current();
         let credentials = self.credentials(&pair, &current.trusted)?;
         if credentials.issuer().is_none() {
-            return Err(Error::Tls("it is from an unknown authority".into()));
+            return Err(Error::Tls("the certificate is from an unknown CA".into()));
         }
         current.server = credentials.server(true)?;
         node::write(&self.inner.paths.data.join("remote.pem"), &pair)?;
@@ -447,7 +448,7 @@ pub async fn serve_remote(
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), end)
             .await;
         if let Err(e) = served {
-            tracing::error!("no longer listening for the cluster: {e}");
+            tracing::error!("listener for cluster members failed: {e}");
         }
     });
     Ok(Listening::at(bound, stop))
@@ -464,7 +465,9 @@ async fn greet(stream: TcpStream, config: Arc<ServerConfig>) -> std::io::Result<
         .and_then(|it| tls::facts(it))
         .unwrap_or_default();
     let node = facts.node;
-    let node = node.ok_or_else(|| std::io::Error::other("its certificate is no member's"))?;
+    let node = node.ok_or_else(|| {
+        std::io::Error::other("the peer's certificate is not a member certificate")
+    })?;
     Ok(Connection::of(stream, (node, facts.generation)))
 }
 
@@ -486,7 +489,7 @@ impl Remote for Door {
         let words = listen_to(request.into_inner(), &out, |_| None);
         let line = Line { words, out };
         if self.lines.send((from, line)).await.is_err() {
-            return Err(Status::unavailable("this remote node is ending"));
+            return Err(Status::unavailable("this remote node is shutting down"));
         }
         let said = ReceiverStream::new(said).map(|word| Ok(convert::frame(&word)));
         Ok(Response::new(Box::pin(said)))

@@ -122,7 +122,7 @@ pub async fn serve(
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), end)
             .await;
         if let Err(e) = served {
-            tracing::error!("no longer listening for peers: {e}");
+            tracing::error!("peer listener failed: {e}");
         }
     });
     Ok(Listening {
@@ -454,7 +454,7 @@ impl Peer for Door {
     async fn join(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
         let Some(joins) = self.joins.clone() else {
             return Err(Status::unavailable(
-                "this member cannot sign: ask another one",
+                "this member cannot sign certificates: try another member",
             ));
         };
         let from = request.extensions().get::<From>();
@@ -462,7 +462,7 @@ impl Peer for Door {
             && !stranger.ask()
         {
             return Err(Status::resource_exhausted(
-                "this was asked already: connect again",
+                "only one join request is allowed per connection: connect again",
             ));
         }
         let raft = self.raft.clone();

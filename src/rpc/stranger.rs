@@ -64,7 +64,7 @@ impl Stranger {
     pub(super) fn in_time(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         while self.end.as_mut().poll(cx) == Poll::Ready(()) {
             if self.is_answered || !self.asked.load(Ordering::Acquire) {
-                let why = "it shows no certificate, and took too long to ask to be let in";
+                let why = "unauthenticated peer exceeded the time limit for join requests";
                 return Err(io::Error::new(io::ErrorKind::TimedOut, why));
             }
             self.is_answered = true;
@@ -76,7 +76,7 @@ impl Stranger {
     /// Charges bytes read against the budget.
     pub(super) fn spend(&mut self, bytes: usize) -> io::Result<()> {
         self.left = self.left.checked_sub(bytes).ok_or_else(|| {
-            io::Error::other("it shows no certificate, and says more than who asks to be let in")
+            io::Error::other("unauthenticated peer exceeded the 64 KiB limit for join requests")
         })?;
         Ok(())
     }

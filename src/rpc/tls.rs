@@ -357,7 +357,7 @@ impl ServerCertVerifier for Pinned {
         _: &CertificateDer<'_>,
         _: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Err(rustls::Error::General("only TLS 1.3 is spoken".into()))
+        Err(rustls::Error::General("only TLS 1.3 is supported".into()))
     }
 
     fn verify_tls13_signature(
@@ -394,7 +394,7 @@ pub(super) fn explain(e: &std::io::Error) -> String {
             "it has a newer certificate than the one that it showed".into()
         }
         Some(rustls::Error::InvalidCertificate(Wrong::Expired | Wrong::ExpiredContext { .. })) => {
-            format!("its certificate has ended, {}", by_clock(clock::wall_s()))
+            format!("its certificate has expired, {}", by_clock(clock::wall_s()))
         }
         Some(rustls::Error::InvalidCertificate(
             Wrong::NotValidYet | Wrong::NotValidYetContext { .. },
@@ -404,8 +404,8 @@ pub(super) fn explain(e: &std::io::Error) -> String {
         ),
         Some(rustls::Error::AlertReceived(rustls::AlertDescription::CertificateExpired)) => {
             format!(
-                "for it, this node's certificate has ended or is not valid yet: compare its clock with this machine's, \
-                 which says {}",
+                "the peer considers this node's certificate expired or not valid yet: compare its \
+                 clock with this machine's, which says {}",
                 DateTime::from_epoch(clock::wall_s())
             )
         }

@@ -83,13 +83,13 @@ impl FromStr for Token {
         let text = text.trim();
         let coded = text
             .strip_prefix(PREFIX)
-            .ok_or(Error::BadToken("it does not begin as one"))?;
+            .ok_or(Error::BadToken("it has the wrong prefix"))?;
         if coded.len() > 8192 {
             return Err(Error::BadToken("it is too long"));
         }
         let json = URL_SAFE_NO_PAD
             .decode(coded)
-            .map_err(|_| Error::BadToken("it is garbled"))?;
-        serde_json::from_slice(&json).map_err(|_| Error::BadToken("it is cut short or garbled"))
+            .map_err(|_| Error::BadToken("it is malformed"))?;
+        serde_json::from_slice(&json).map_err(|_| Error::BadToken("it is truncated or malformed"))
     }
 }

@@ -250,7 +250,7 @@ impl PeerAnswer {
             Self::Refused(why) => return Err(why),
         };
         serde_json::from_value(value)
-            .map_err(|e| format!("its answer is not to what was asked: {e}"))
+            .map_err(|e| format!("its response does not match the request: {e}"))
     }
 }
 
@@ -444,7 +444,7 @@ pub trait AdminService: Send + Sync + 'static {
         _admin_group: &str,
         _request: &AdminRequest,
     ) -> Result<Caller, String> {
-        Err("only members of the cluster know who comes over the network: ask one of them".into())
+        Err("only cluster members can verify access tokens: send the request to a member".into())
     }
 
     /// Handles one request.

@@ -133,8 +133,7 @@ impl Book {
         Secret {
             rsc: OWNER.to_owned(),
             param: format!("{REGISTER}{member}"),
-            value: serde_json::to_string(register)
-                .expect("our own types have no map with odd keys"),
+            value: serde_json::to_string(register).expect("our types have only string map keys"),
             since_ms: None,
         }
     }
@@ -146,9 +145,7 @@ impl Book {
             Some(Ok(register)) => register,
             None => Register::default(),
             Some(Err(e)) => {
-                tracing::error!(
-                    "{OWNER}/{param} among the secrets of this machine can't be read: {e}"
-                );
+                tracing::error!("failed to parse the local secret {OWNER}/{param}: {e}");
                 Register::default()
             }
         }
@@ -200,9 +197,10 @@ impl Book {
     pub fn check(&self, shown: &str, now_s: i64) -> Result<Ticket, String> {
         let kept = self.authority().ok_or(NO_KEY)?;
         let ticket = Sealer::new(&kept).open(shown).ok_or(
-            "this is no ticket of this cluster: `systole token --web` on one of its machines makes one",
+            "this access token was not issued by this cluster: create one with `systole token \
+             --web` on a cluster node",
         )?;
-        let ended = "has ended: `systole token --web` on one of the machines makes a new one";
+        let ended = "has expired: create a new one with `systole token --web` on a cluster node";
         let what = match &ticket.name {
             Some(name) => format!("the token `{name}`"),
             None => "this login".to_owned(),
@@ -212,7 +210,9 @@ impl Book {
         }
         if has_ended(&self.registers(), &ticket.label(), ticket.made_ms) {
             return Err(match ticket.name {
-                Some(_) => format!("{what} was revoked: `systole token --web` makes a new one"),
+                Some(_) => {
+                    format!("{what} was revoked: create a new one with `systole token --web`")
+                }
                 None => format!("{what} {ended}"),
             });
         }
@@ -221,7 +221,8 @@ impl Book {
 }
 
 /// A member that was offline when the key was created receives it within seconds.
-const NO_KEY: &str = "this machine has no key for tickets yet: `systole token --web` on it makes one, or gets it from the others";
+const NO_KEY: &str = "this node has no key for access tokens yet: run `systole token --web` on it to create one or \
+     fetch it from the other nodes";
 
 fn has_ended(registers: &[Register], label: &str, made_ms: i64) -> bool {
     let ended = registers.iter().flat_map(|it| &it.ended);
@@ -262,7 +263,7 @@ mod tests {
         assert_eq!(book.check(&sealed(&ticket), 6), Ok(ticket.clone()));
         assert_eq!(book.tokens(6).len(), 1);
         let why = book.check(&sealed(&ticket), 65).expect_err("too late");
-        assert!(why.contains("`grafana` has ended"), "{why}");
+        assert!(why.contains("`grafana` has expired"), "{why}");
 
         let mut second = Register::default();
         second.end("grafana".into(), 6_000, 65);

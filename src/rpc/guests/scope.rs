@@ -14,11 +14,12 @@ impl Scope {
         match Self::needed(request) {
             Some(needed) if needed <= self => Ok(()),
             Some(needed) => Err(format!(
-                "permission denied: this token has the scope `{self}`, and this takes `{needed}`; make one with `systole token --web \
-                 --name NAME --scope {needed}`"
+                "permission denied: this token has the scope `{self}`, but the request requires \
+                 `{needed}`; create one with `systole token --web --name NAME --scope {needed}`"
             )),
             None => Err(
-                "permission denied: this is for who has a shell on one of the machines, and not done over the network"
+                "permission denied: this operation requires a shell on a cluster node and is not \
+                 available over the network"
                     .to_owned(),
             ),
         }

@@ -158,7 +158,7 @@ impl Site {
     /// # Errors
     /// Fails if the chain has no certificate.
     pub fn certificate(&self) -> Result<CertificateDer<'static>, Error> {
-        tls::certificate(self.chain.as_bytes(), "the page's certificate")
+        tls::certificate(self.chain.as_bytes(), "the web UI certificate")
     }
 
     /// Whether the certificate needs no renewal: it is signed by this CA, has exactly these names,
@@ -222,7 +222,7 @@ impl SiteAuthority {
     /// Fails if either is missing.
     pub fn from_pem(pem: &str) -> Result<Self, Error> {
         Ok(Self {
-            ca: tls::certificate(pem.as_bytes(), "the page's authority")?,
+            ca: tls::certificate(pem.as_bytes(), "the web CA")?,
             key: KeyPair::from_pem(pem).map_err(crypto)?,
         })
     }
@@ -242,7 +242,7 @@ impl SiteAuthority {
                 Ok(ip) => SanType::IpAddress(ip),
                 Err(_) => SanType::DnsName(name.as_str().try_into().map_err(|_| {
                     Error::Tls(format!(
-                        "`{name}` can't stand in a certificate: write it as DNS has it"
+                        "`{name}` is not valid in a certificate: use the name as it appears in DNS"
                     ))
                 })?),
             });
@@ -327,7 +327,7 @@ pub fn own_site(settings: &WebSettings) -> Result<Option<Site>, Error> {
                 "certificate"
             };
             return Err(Error::Tls(format!(
-                "[web] wants both `certificate` and `key`: the {missing} is missing"
+                "[web] requires both `certificate` and `key`: the {missing} is missing"
             )));
         }
     };

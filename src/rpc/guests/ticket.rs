@@ -141,7 +141,8 @@ impl Sealer {
         match text.len() <= LONGEST {
             true => Ok(Hidden(text)),
             false => Err(format!(
-                "user `{}` is in too many groups that ACLs name: their names do not fit into a ticket",
+                "user `{}` is in too many groups that ACLs name: the group names do not fit into \
+                 an access token",
                 ticket.user
             )),
         }

@@ -245,7 +245,7 @@ async fn expired_certificate_is_reissued_at_startup_if_possible() {
         .expect_err("as a witness")
         .to_string();
     assert!(
-        why.contains("has ended") && why.contains("join again"),
+        why.contains("has expired") && why.contains("join again"),
         "{why}"
     );
     assert_eq!(generation(), 2);

@@ -61,7 +61,7 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
         Sealer::new(KEPT).seal(&ticket).expect("short")
     };
     let why = refusal(ask(&node, &sealed(Scope::Read), query()).await);
-    assert!(why.contains("no key for tickets yet"), "{why}");
+    assert!(why.contains("no key for access tokens yet"), "{why}");
     let kept = Book::new_authority(KEPT.into(), now_ms);
     kept.write(&secrets).expect("writable");
 

@@ -113,7 +113,7 @@ async fn remote_node_certificate_is_replaced_at_runtime() {
     let request = keys.draw().expect("drawn");
     let signed = sign(&request, "r1");
     let why = keys.replace(&signed).expect_err("unknown").to_string();
-    assert!(why.contains("unknown authority"), "{why}");
+    assert!(why.contains("unknown CA"), "{why}");
     assert_eq!(keys.shows().expect("readable"), before);
 
     let present: Vec<String> = first.common.keys.trusted().into_values().collect();

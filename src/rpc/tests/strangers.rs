@@ -74,7 +74,10 @@ async fn unauthenticated_peer_is_limited_to_one_small_request() {
     let refused = client.join(frame(1000)).await.expect_err("no request");
     assert!(refused.message().contains("not understood"), "{refused}");
     let refused = client.join(frame(1000)).await.expect_err("once");
-    assert!(refused.message().contains("asked already"), "{refused}");
+    assert!(
+        refused.message().contains("only one join request"),
+        "{refused}"
+    );
     for bytes in [100 << 10, 10 << 20] {
         let refused = stranger(&token).join(frame(bytes)).await;
         let refused = refused.expect_err("hung up on");
