@@ -12,11 +12,11 @@ pub mod lease {
 /// The Raft log and other on-disk data.
 #[allow(
     clippy::large_enum_variant,
-    reason = "generated; a message is taken apart as soon as it was read"
+    reason = "generated; a message is destructured as soon as it is read"
 )]
 #[expect(
     missing_docs,
-    reason = "the file in `proto/` says what a name does not"
+    reason = "documented in `proto/` where the name is not enough"
 )]
 pub mod store {
     include!(concat!(env!("OUT_DIR"), "/systole.store.v1.rs"));

@@ -27,8 +27,8 @@ pub(crate) fn tokens(lab: &Lab) {
         .out
         .trim()
         .to_owned();
-    join("nonsense").refused(64, &["this is no join token", "systole token"]);
-    join(&token[..token.len() / 2]).refused(64, &["this is no join token", "copy all of it"]);
+    join("nonsense").refused(64, &["this is not a join token", "systole token"]);
+    join(&token[..token.len() / 2]).refused(64, &["this is not a join token", "copy all of it"]);
     join(&forged(&token, |token| token["s"] = "0".repeat(64).into())).refused(
         4,
         &[

@@ -219,12 +219,12 @@ pub(crate) fn bad_score(lab: &Lab) {
         (
             &["crm", "configure", "location", "l", "a", "lots:", "n1"],
             78,
-            &["\"lots:\" is no score", "whole number"],
+            &["\"lots:\" is not a score", "whole number"],
         ),
         (
             &["crm", "configure", "colocation", "c", "lots:", "a", "b"],
             78,
-            &["\"lots:\" is no score", "whole number"],
+            &["\"lots:\" is not a score", "whole number"],
         ),
         (
             &["cibadmin", "-C", "-o", "constraints", "-X", xml],
@@ -256,7 +256,7 @@ pub(crate) fn stale_patch(lab: &Lab) {
         (
             &["cibadmin", "--patch", "-X", lost],
             1,
-            &["the patch does not fit", "ghost"],
+            &["cannot apply the patch", "ghost"],
         ),
     ]);
 }
