@@ -1,4 +1,5 @@
-//! The cluster as commands see it: a CIB to read, commands to send, and a daemon to ask. Offline, a file stands in.
+//! Cluster access for commands: read the CIB, write to it and query the daemon. Offline, a CIB file
+//! replaces the cluster.
 
 use std::ffi::OsStr;
 use std::ffi::OsString;
@@ -23,12 +24,12 @@ use crate::{
 
 use super::failure::Failure;
 
-/// A cluster, or a file in its place.
+/// A connection to a live cluster or to a CIB file.
 pub trait Access {
-    /// The newest CIB.
+    /// Returns the current CIB.
     fn cib(&mut self) -> Result<Cib, Failure>;
 
-    /// The newest CIB, and what the daemon says beside it, if there is one.
+    /// Returns the current CIB and, if a daemon is available, its cluster status.
     fn whole(&mut self) -> Result<(Cib, Option<ClusterStatus>), Failure> {
         let cib = self.cib()?;
         let status = match self.live().then(|| self.ask(AdminRequest::Status)) {
@@ -38,7 +39,8 @@ pub trait Access {
         Ok((cib, status))
     }
 
-    /// The newest CIB for those who work out from it what the cluster does. Of a part of it something else would follow.
+    /// Returns the current CIB as policy engine input. Fails if ACLs hide sections, since a partial
+    /// CIB gives different decisions.
     fn deciding(&mut self) -> Result<Cib, Failure> {
         let cib = self.cib()?;
         let hidden = hidden(&cib);
@@ -56,16 +58,16 @@ pub trait Access {
         .cure("run it as root, or have a role with `read xpath:/cib`"))
     }
 
-    /// One atomic change.
+    /// Applies one atomic change.
     fn write(&mut self, command: Command) -> Result<Option<Element>, Failure>;
 
-    /// Anything else that only a daemon can answer.
+    /// Sends a request that only a daemon can answer.
     fn ask(&mut self, request: AdminRequest) -> Result<AdminAnswer, Failure>;
 
-    /// Whether a daemon is behind it.
+    /// Whether this is a live cluster.
     fn live(&self) -> bool;
 
-    /// One atomic change that is taken back unless it is confirmed in time.
+    /// Applies one atomic change that is rolled back unless it is confirmed in time.
     fn try_out(&mut self, _: Command, _within_s: u64) -> Result<(), Failure> {
         Err(Failure::new(
             CrmExit::DISCONNECTED,
@@ -74,16 +76,17 @@ pub trait Access {
         .cure("leave --confirm-within out, or unset CIB_file"))
     }
 
-    /// Why what was read may not be what is shown; none as a rule.
+    /// Returns a warning if the displayed status may not match the CIB that was read; normally
+    /// `None`.
     fn doubt(&self) -> Option<String> {
         None
     }
 
-    /// What is said about the changes from now on, in the history of the configuration.
+    /// Sets the comment recorded in the configuration history for subsequent changes.
     fn comment_on(&mut self, _: &str) {}
 
-    /// A change that leaves status alone or not, as a patch between two versions that were worked out here. It does not
-    /// fit when somebody changed the same elsewhere meanwhile.
+    /// Applies the difference between two locally computed CIB versions as a patch, which may
+    /// include status. Fails if the same part was modified concurrently.
     fn apply_patch(&mut self, old: &Element, new: &Element) -> Result<bool, Failure> {
         let patch = cib::patch::diff(old, new).without_versions();
         if patch.changes.is_empty() {
@@ -101,7 +104,7 @@ pub trait Access {
     }
 }
 
-/// Change the CIB by one patch; whether that changed anything.
+/// Edits the CIB with a single patch. Returns whether anything changed.
 pub(crate) fn edit(
     access: &mut dyn Access,
     work: impl FnOnce(&mut Element) -> Result<(), Failure>,
@@ -112,7 +115,8 @@ pub(crate) fn edit(
     access.apply_patch(&old, &new)
 }
 
-/// Sections that decisions hang on and that are not there. A whole CIB has all of them.
+/// Returns the sections that scheduling depends on and that are missing. A complete CIB has all of
+/// them.
 pub(crate) fn hidden(cib: &Cib) -> Vec<&'static str> {
     let all = ["crm_config", "nodes", "resources", "constraints"];
     let there = |name: &&str| cib.section(name).is_some();
@@ -137,7 +141,7 @@ impl File {
         }
     }
 
-    /// The same on behalf of a user, whom the access lists in the file hold.
+    /// Acts as `user`, subject to the ACLs in the file.
     #[must_use]
     pub fn on_behalf_of(mut self, user: String) -> Self {
         self.user = user;
@@ -150,7 +154,7 @@ impl File {
                 .is_ok_and(|data| data.file_type().is_fifo() || data.file_type().is_char_device())
     }
 
-    /// The document as it is, whoever asks.
+    /// Returns the document without ACL filtering.
     fn document(&mut self) -> Result<Cib, Failure> {
         if let Some(cib) = &self.read {
             return Ok(cib.clone());
@@ -165,7 +169,7 @@ impl File {
             fs::read(&self.path)
         };
         let bytes = read.map_err(|error| {
-            // A file that is not there is a cluster that can't be found, as Pacemaker's tools see it.
+            // Like Pacemaker's tools, treat a missing file as a cluster that cannot be found.
             let exit = match error.kind() {
                 std::io::ErrorKind::NotFound => CrmExit::NO_SUCH,
                 _ => Failure::from(std::io::Error::from(error.kind())).exit,
@@ -206,7 +210,8 @@ impl Access for File {
             ));
         }
         let time_s = clock::wall_s();
-        // Quirk: in a file, a part that is replaced by the same counts as an update. Clients compare the numbers.
+        // Quirk: in a file, replacing a section with identical content counts as an update. Clients
+        // compare the version numbers.
         let part = matches!(command.target, cib::Target::Section(_));
         let counts = part && command.op == cib::Op::Replace && !command.flags.dry_run;
         let applied = cib::apply_to_file(&cib, &command.at(time_s));
@@ -251,8 +256,9 @@ impl Access for File {
     }
 }
 
-/// Change the content of a file that stays the same file: pcs gives the name of one that it holds open, and reads there
-/// what came of it. The new content is beside it until it is in it, so that it is whole somewhere at any time.
+/// Overwrites a file without changing its inode: pcs passes the name of a file that it holds open
+/// and reads the result from it. The new content is first written to a sibling file, so a complete
+/// copy always exists.
 fn store_in_place(path: &Path, text: &str) -> Result<(), Failure> {
     let Ok(mut file) = fs::OpenOptions::new().write(true).open(path) else {
         return store(path, text);
@@ -264,7 +270,7 @@ fn store_in_place(path: &Path, text: &str) -> Result<(), Failure> {
         .and_then(|()| file.set_len(text.len() as u64))
         .and_then(|()| file.sync_all());
     match written {
-        // What is left beside it can be read by nobody but us.
+        // A leftover sibling file is readable only by this user.
         Ok(()) => drop(fs::remove_file(&beside)),
         Err(error) => {
             return Err(Failure::new(
@@ -282,13 +288,14 @@ fn folder(path: &Path) -> &Path {
     folder.unwrap_or(Path::new("."))
 }
 
-/// A new name in the same directory.
+/// Returns a unique path in the same directory.
 fn beside(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     path.with_file_name(format!(".{name}.{}", Uuid::new_v4()))
 }
 
-/// Replace a file at once: whoever reads it sees the old or the new one, whole, and after a power cut the new one.
+/// Replaces a file atomically and durably: readers see the complete old or new content, and the new
+/// content survives a power loss.
 pub(crate) fn store(path: &Path, text: &str) -> Result<(), Failure> {
     let failed = |error: std::io::Error| {
         let failure = Failure::from(error);
@@ -311,27 +318,27 @@ pub(crate) fn store(path: &Path, text: &str) -> Result<(), Failure> {
         .and_then(|()| fs::rename(&beside, path))
         .and_then(|()| match fs::File::open(folder(path)) {
             Ok(folder) => folder.sync_all(),
-            // Who may write there need not be allowed to read it, and can do no more.
+            // The directory may be writable but not readable, in which case it cannot be synced.
             Err(_) => Ok(()),
         });
     written.map_err(|error| {
-        // The half-written file is of no use to anyone.
+        // Remove the partially written file.
         let _ = fs::remove_file(&beside);
         failed(error)
     })
 }
 
-/// The daemon of this node.
+/// Connects to the local daemon.
 pub fn daemon() -> Box<dyn Access> {
     Box::new(Daemon::new(Paths::from_env().socket))
 }
 
-/// The same behind this socket.
+/// Connects to the daemon at `socket`.
 pub(crate) fn at(socket: PathBuf) -> Box<dyn Access> {
     Box::new(Daemon::new(socket))
 }
 
-/// The same behind this socket, for somebody who asks a process that serves many.
+/// Connects to the daemon at `socket`, impersonating a client of a multi-user process.
 pub(crate) fn on_behalf(socket: PathBuf, pass: Pass) -> Box<dyn Access> {
     Box::new(Daemon {
         pass: Some(pass),
@@ -339,17 +346,17 @@ pub(crate) fn on_behalf(socket: PathBuf, pass: Pass) -> Box<dyn Access> {
     })
 }
 
-/// How long an answer may take; fencing by hand takes its time.
+/// Response timeout; long enough for manual fencing.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// A daemon behind its socket.
+/// A daemon reached through its socket.
 #[derive(Debug)]
 struct Daemon {
     socket: PathBuf,
     client: Uuid,
     writes: u64,
     comment: String,
-    /// For whom it is asked; none where the kernel sees who asks.
+    /// The impersonated user; `None` if the socket's peer credentials identify the caller.
     pass: Option<Pass>,
 }
 
@@ -380,7 +387,8 @@ impl Daemon {
         }
     }
 
-    /// The same number again is applied once, so an answer that was lost may be asked for again.
+    /// Sends a write. Writes are deduplicated by sequence number, so retrying after a lost response
+    /// is safe.
     fn send(
         &mut self,
         request: impl Fn(Uuid, u64) -> AdminRequest,
@@ -416,7 +424,7 @@ fn query() -> AdminRequest {
     }
 }
 
-/// The CIB that the daemon sent.
+/// Parses the CIB in a daemon response.
 fn read(answer: AdminAnswer) -> Result<Cib, Failure> {
     match answer {
         AdminAnswer::Xml(text) => Cib::parse(&text, &Limits::STORED).map_err(|error| {
@@ -443,7 +451,7 @@ impl Access for Daemon {
             .unwrap_or_else(|_| unreachable!("two answers to two questions"));
         let status = match status {
             AdminAnswer::Status(status) => Some(*status),
-            // Without a coordinator, or for a user who may only read, the CIB is still worth being shown.
+            // The CIB is still useful without a DC, or for a read-only user.
             _ => None,
         };
         Ok((read(cib)?, status))
@@ -502,7 +510,7 @@ impl Access for Daemon {
     }
 }
 
-/// Asks the daemon by name, and reads the answer that belongs to the question.
+/// Sends a typed request to the daemon and decodes the matching response.
 pub(crate) fn question<Q: Question<AdminRequest>>(
     access: &mut dyn Access,
     question: Q,
@@ -514,7 +522,7 @@ pub(crate) fn question<Q: Question<AdminRequest>>(
     }
 }
 
-/// An answer that does not belong to the question.
+/// Returns the error for a response that does not match the request.
 pub(crate) fn unexpected(answer: &AdminAnswer) -> Failure {
     match answer {
         AdminAnswer::Failed { exit, message } => Failure::new(*exit, message.clone()),
@@ -526,7 +534,7 @@ pub(crate) fn unexpected(answer: &AdminAnswer) -> Failure {
     }
 }
 
-/// The cluster this node belongs to, or the CIB file that the environment names.
+/// Opens the local cluster, or the CIB file named by the environment.
 pub(crate) fn reach(file: Option<&str>) -> Box<dyn Access> {
     let named = file
         .map(OsString::from)
@@ -540,13 +548,14 @@ pub(crate) fn reach(file: Option<&str>) -> Box<dyn Access> {
     }
 }
 
-/// What a word for a CIB means: the copy of this name (`crm cib new`), or a file.
+/// Resolves a CIB argument to the shadow CIB of that name (`crm cib new`). `None` means it is a
+/// file name.
 pub(crate) fn copy_named(word: &str) -> Option<PathBuf> {
     let file = shadow_file(OsStr::new(word));
     (!word.contains('/') && !word.is_empty() && file.exists()).then_some(file)
 }
 
-/// The cluster behind a shadow: the CIB file that the environment names, or the daemon.
+/// Bypasses the active shadow CIB: opens the CIB file named by the environment, or the daemon.
 pub(crate) fn behind_shadow() -> Box<dyn Access> {
     match std::env::var_os("CIB_file").filter(|file| !file.is_empty()) {
         Some(file) => in_file(file.into()),
@@ -554,18 +563,19 @@ pub(crate) fn behind_shadow() -> Box<dyn Access> {
     }
 }
 
-/// A file has no daemon that knows who asks; the environment may say on whose behalf it is.
+/// Opens a CIB file. No daemon identifies the caller, so the user is taken from the environment, if
+/// set.
 fn in_file(file: PathBuf) -> Box<dyn Access> {
     let user = std::env::var("CIB_user").unwrap_or_default();
     Box::new(File::new(file).on_behalf_of(user))
 }
 
-/// Name of the shadow copy that stands in for the cluster.
+/// Returns the name of the active shadow CIB.
 pub(crate) fn active_shadow() -> Option<OsString> {
     std::env::var_os("CIB_shadow").filter(|name| !name.is_empty())
 }
 
-/// Where a shadow copy is kept.
+/// Returns the path of a shadow CIB.
 pub(crate) fn shadow_file(name: &OsStr) -> PathBuf {
     let folder = std::env::var_os("CIB_shadow_dir").filter(|folder| !folder.is_empty());
     let folder = folder.unwrap_or_else(|| "/var/lib/pacemaker/cib".into());
@@ -578,7 +588,7 @@ pub(crate) fn shadow_file(name: &OsStr) -> PathBuf {
 mod tests {
     use super::*;
 
-    /// A cluster of which a user sees this.
+    /// A mock cluster in which the user sees this CIB.
     struct Seen(&'static str);
 
     impl Access for Seen {
@@ -600,7 +610,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_decided_from_a_part() {
+    fn rejects_partial_cib_as_policy_input() {
         let whole = "<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration></cib>";
         assert!(Seen(whole).deciding().is_ok());
         let part = "<cib><configuration><nodes/><resources/></configuration></cib>";
@@ -611,7 +621,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_holds_the_file_open_reads_what_was_written() {
+    fn in_place_write_is_visible_through_open_handle() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("cib.xml");
         let long = format!("<cib>{}</cib>", " ".repeat(100));

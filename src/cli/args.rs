@@ -1,4 +1,4 @@
-//! Everything that can be said on the command line, as types; help and completion are made from the same definitions.
+//! Command-line argument types. Help and completion are generated from the same definitions.
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 
@@ -34,39 +34,41 @@ pub use operate::{Apply, Cib, Committing, Doctor, Drill, Undo, Vouching};
         crm explain vip"
 )]
 pub struct Crm {
-    /// Do it even if there are warnings, or if it is unsafe
+    /// Proceed despite warnings or failed safety checks
     #[arg(short = 'F', long, global = true)]
     pub force: bool,
-    /// Wait until the cluster has done all that follows from the command
+    /// Wait until all resulting actions have completed
     #[arg(short = 'w', long, global = true)]
     pub wait: bool,
-    /// Reason for the change, kept in the history (crm cib log)
+    /// Reason for the change, recorded in the history (crm cib log)
     #[arg(long, value_name = "TEXT", global = true)]
     pub comment: Option<String>,
     /// Read commands from a file; - is standard input
     #[arg(short = 'f', long, value_name = "FILE")]
     pub file: Option<String>,
-    /// Work on this copy (crm cib list) or CIB file instead of the cluster; without it, on the file named by CIB_file, if any
+    /// Use this shadow CIB (crm cib list) or CIB file instead of the cluster; defaults to CIB_file,
+    /// if set
     #[arg(short = 'c', long, value_name = "CIB", global = true)]
     pub cib: Option<String>,
-    /// Style of the output; plain has no colours
+    /// Output style; plain has no colours
     #[arg(short = 'D', long, value_name = "HOW", value_parser = ["plain", "color", "color-always", "uppercase"])]
     pub display: Option<String>,
-    /// Answer each question with no
+    /// Answer no to all prompts
     #[arg(short = 'n', long)]
     pub no: bool,
-    /// Of crmsh, for its developers: no effect here
+    /// crmsh debugging option; ignored
     #[arg(short = 'd', long, hide = true)]
     pub debug: bool,
-    /// Of crmsh, for its tests: no effect here
+    /// crmsh testing option; ignored
     #[arg(short = 'R', long, hide = true)]
     pub regression_tests: bool,
-    /// What to do
+    /// The command to run
     #[command(subcommand)]
     pub level: Option<Level>,
 }
 
-/// Shows and changes the cluster. `help COMMAND` tells more, Tab completes, `up` leaves a level, `quit` the shell.
+/// Shows and changes the cluster. `help COMMAND` shows details, Tab completes, `up` leaves a level,
+/// `quit` exits.
 #[derive(Debug, Parser)]
 #[command(
     name = "crm",
@@ -76,16 +78,16 @@ pub struct Crm {
     disable_version_flag = true
 )]
 pub struct Line {
-    /// Do it even if there are warnings
+    /// Proceed despite warnings
     #[arg(short = 'F', long, global = true)]
     pub force: bool,
     /// Wait until the cluster is idle again
     #[arg(short = 'w', long, global = true)]
     pub wait: bool,
-    /// Reason for the change, kept in the history (crm cib log)
+    /// Reason for the change, recorded in the history (crm cib log)
     #[arg(long, value_name = "TEXT", global = true)]
     pub comment: Option<String>,
-    /// What to do
+    /// The command to run
     #[command(subcommand)]
     pub level: Level,
 }
@@ -93,7 +95,7 @@ pub struct Line {
 /// The levels of the shell.
 #[derive(Debug, Subcommand)]
 pub enum Level {
-    /// Show what runs where, and what is wrong
+    /// Show the status of nodes and resources, and any problems
     Status(Status),
     /// Show and change the configuration
     #[command(
@@ -102,7 +104,7 @@ pub enum Level {
         after_help = "Examples:\n  crm configure show\n  crm configure primitive vip ocf:systole:IPaddr2 params ip=10.0.0.10\n  crm configure load update web.crm"
     )]
     Configure {
-        /// What to do; without it, the level is entered
+        /// The subcommand; omit it to enter this level
         #[command(subcommand)]
         command: Option<Later<Configure>>,
     },
@@ -112,7 +114,7 @@ pub enum Level {
         after_help = "Examples:\n  crm resource status\n  crm resource move vip node2\n  crm resource cleanup vip"
     )]
     Resource {
-        /// What to do; without it, the level is entered
+        /// The subcommand; omit it to enter this level
         #[command(subcommand)]
         command: Option<Later<Resource>>,
     },
@@ -122,73 +124,73 @@ pub enum Level {
         after_help = "Examples:\n  crm node show\n  crm -w node standby node1\n  crm node online node1"
     )]
     Node {
-        /// What to do; without it, the level is entered
+        /// The subcommand; omit it to enter this level
         #[command(subcommand)]
         command: Option<Later<Node>>,
     },
-    /// The cluster as a whole: found it, join it, leave it
+    /// Cluster: create, join, leave
     #[command(
         disable_help_subcommand = true,
         after_help = "Examples:\n  crm cluster status\n  crm cluster log"
     )]
     Cluster {
-        /// What to do; without it, the level is entered
+        /// The subcommand; omit it to enter this level
         #[command(subcommand)]
         command: Option<Later<Cluster>>,
     },
-    /// Earlier versions of the configuration, and copies to try things on
+    /// Configuration history and shadow CIBs
     #[command(
         disable_help_subcommand = true,
         after_help = "Examples:\n  crm cib log\n  crm cib show 17\n  crm cib diff 12 17\n  crm cib rollback 12"
     )]
     Cib {
-        /// What to do; without it, the level is entered
+        /// The subcommand; omit it to enter this level
         #[command(subcommand)]
         command: Option<Later<Cib>>,
     },
-    /// Take back the last change of the configuration
+    /// Roll back the last configuration change
     Undo(Undo),
-    /// Replace the configuration with that in a file
+    /// Replace the configuration with the contents of a file
     Apply(Apply),
-    /// Translate configuration files of Pacemaker, Corosync or keepalived
+    /// Convert Pacemaker, Corosync or keepalived configuration files
     Import(Import),
-    /// Watch a Pacemaker cluster, and say where this program would decide differently
+    /// Watch a Pacemaker cluster and report where Systole would decide differently
     Watch(Watch),
-    /// Show which services survive when a machine fails
+    /// Show which services survive a node failure
     Drill(Drill),
-    /// Find problems that do no harm yet
+    /// Check the cluster for latent problems
     Doctor(Doctor),
     /// Explain where a resource runs, the state of a node, or the actions of a plan
     Explain(Explain),
-    /// Show the transitions that this node started as coordinator, and what they did
+    /// Show the transitions that this node ran as DC, and their actions
     History(History),
-    /// Agents: list them, and show what they do and which parameters they take
+    /// Agents: list them, and show their descriptions and parameters
     #[command(
         disable_help_subcommand = true,
         after_help = "Examples:\n  crm ra list ocf heartbeat\n  crm ra info IPaddr2"
     )]
     Ra {
-        /// What to do; without it, the level is entered
+        /// The subcommand; omit it to enter this level
         #[command(subcommand)]
         command: Option<Later<Ra>>,
     },
-    /// Maintenance: the cluster leaves all resources, or one, alone for a while
+    /// Maintenance: temporarily stop managing one or all resources
     #[command(
         disable_help_subcommand = true,
         after_help = "Examples:\n  crm maintenance on\n  crm maintenance off vip"
     )]
     Maintenance {
-        /// What to do; without it, the level is entered
+        /// The subcommand; omit it to enter this level
         #[command(subcommand)]
         command: Option<Later<Maintenance>>,
     },
-    /// Tickets: which site may run what
+    /// Tickets: control which site may run which resources
     #[command(
         disable_help_subcommand = true,
         after_help = "Example:\n  crm site ticket show ticketA"
     )]
     Site {
-        /// What to do; without it, the level is entered
+        /// The subcommand; omit it to enter this level
         #[command(subcommand)]
         command: Option<Later<Site>>,
     },
@@ -200,22 +202,22 @@ pub enum Level {
         after_help = "crm report -f TIME [-t TIME] [OPTIONS] [DEST]\n\n-f takes a time before the trouble began. crm_report --help lists all options.\n\nExample:\n  crm report -f \"2026-11-27 10:00\" fault"
     )]
     Report(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Assist(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Cibstatus(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Corosync(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Options(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Script(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Template(Passed),
 }
@@ -226,13 +228,13 @@ pub enum Level {
     after_help = "Examples:\n  crm status\n  crm status --live\n  crm status --json | jq .resources"
 )]
 pub struct Status {
-    /// Show it once (the default without --live)
+    /// Show the status once (the default without --live)
     #[arg(short = '1', long)]
     pub once: bool,
-    /// Keep running, and show every change; q ends it
+    /// Keep running and show every change; press q to quit
     #[arg(short, long, conflicts_with = "once")]
     pub live: bool,
-    /// With --live: seconds between two looks
+    /// With --live: refresh interval in seconds
     #[arg(short, long, default_value_t = 1.0)]
     pub interval: f64,
     /// Print JSON
@@ -241,10 +243,10 @@ pub struct Status {
     /// Print XML, as crm_mon does
     #[arg(long, conflicts_with = "json")]
     pub xml: bool,
-    /// Show resources that do not run, too
+    /// Include inactive resources
     #[arg(short = 'r', long)]
     pub inactive: bool,
-    /// List resources below their nodes
+    /// Group resources by node
     #[arg(short = 'n', long)]
     pub by_node: bool,
     /// Show all details
@@ -253,25 +255,25 @@ pub struct Status {
     /// Show node attributes
     #[arg(short = 'A', long)]
     pub attributes: bool,
-    /// What to show, in the words of crmsh
+    /// What to show, as crmsh keywords
     #[arg(value_enum)]
     pub what: Vec<StatusWord>,
 }
 
-/// Words after `status`.
+/// Keywords accepted by `status`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum StatusWord {
     /// Everything
     Full,
-    /// List resources below their nodes
+    /// Group resources by node
     Bynode,
-    /// Show resources that do not run, too
+    /// Include inactive resources
     Inactive,
     /// As XML
     Xml,
     /// Operations of each resource
     Ops,
-    /// Operations, with when they ran and how long
+    /// Operations with start times and durations
     Timing,
     /// Fail counts
     Failcounts,
@@ -279,17 +281,17 @@ pub enum StatusWord {
     Tickets,
     /// Show all details
     Detail,
-    /// How many primitives each agent has
+    /// Number of primitives per agent
     Brief,
-    /// Without the summary on top
+    /// Omit the summary header
     Noheaders,
-    /// As a page for browsers
+    /// As HTML
     Html,
     /// In one line, for monitoring
     Simple,
-    /// More words
+    /// Verbose output
     Verbose,
-    /// As always
+    /// Default output
     Quiet,
 }
 
@@ -304,7 +306,7 @@ pub enum Resource {
         after_help = "Examples:\n  crm resource status\n  crm resource status vip"
     )]
     Status {
-        /// Resources to show; without any, all
+        /// Resources to show (default: all)
         ids: Vec<String>,
     },
     /// Start resources
@@ -361,7 +363,7 @@ pub enum Resource {
         /// [NODE] [for TIME|PT30M|forever] [force]
         words: Vec<String>,
     },
-    /// Remove the constraints that move and ban made
+    /// Remove the constraints created by move and ban
     #[command(
         alias = "unmove",
         alias = "unmigrate",
@@ -371,32 +373,32 @@ pub enum Resource {
     Clear {
         /// The resource
         id: String,
-        /// Remove only those about this node
+        /// Remove only the constraints for this node
         node: Option<String>,
     },
-    /// Forget failures, and check again what runs where something failed
+    /// Clear failures and probe the failed resources again
     #[command(after_help = "Examples:\n  crm resource cleanup\n  crm resource cleanup vip node1")]
     Cleanup {
-        /// Resource; without it, all resources
+        /// Resource (default: all)
         id: Option<String>,
-        /// Node; without it, all nodes
+        /// Node (default: all)
         node: Option<String>,
     },
-    /// Forget the recorded state of resources, and check again on all nodes
+    /// Clear the recorded state of resources and probe them again on all nodes
     #[command(alias = "reprobe", after_help = "Example:\n  crm resource refresh vip")]
     Refresh {
-        /// Resource; without it, all resources
+        /// Resource (default: all)
         id: Option<String>,
-        /// Node; without it, all nodes
+        /// Node (default: all)
         node: Option<String>,
     },
-    /// Have the cluster manage a resource again
+    /// Let the cluster manage a resource again
     #[command(after_help = "Example:\n  crm resource manage vip")]
     Manage {
         /// The resource
         id: String,
     },
-    /// Have the cluster neither start, stop nor recover a resource
+    /// Stop managing a resource: the cluster does not start, stop or recover it
     #[command(after_help = "Example:\n  crm resource unmanage vip")]
     Unmanage {
         /// The resource
@@ -411,13 +413,13 @@ pub enum Resource {
         #[arg(value_parser = ["on", "off", "true", "false"], default_value = "on")]
         value: String,
     },
-    /// Show the constraints about a resource
+    /// Show the constraints on a resource
     #[command(after_help = "Example:\n  crm resource constraints vip")]
     Constraints {
         /// The resource
         id: String,
     },
-    /// Show, delete or set how often a resource has failed
+    /// Show, delete or set the fail count of a resource
     #[command(
         after_help = "Examples:\n  crm resource failcount vip show node1\n  crm resource failcount vip delete node1"
     )]
@@ -444,37 +446,37 @@ pub enum Resource {
         #[arg(required = true, num_args = 3..)]
         words: Vec<String>,
     },
-    /// Show, set or delete how much of a node's capacity a resource needs
+    /// Show, set or delete a utilization attribute of a resource
     #[command(after_help = "Example:\n  crm resource utilization db set memory 4096")]
     Utilization {
         /// RESOURCE show|set|delete NAME [VALUE]
         #[arg(required = true, num_args = 3..)]
         words: Vec<String>,
     },
-    /// Show what agents did with resources, and the results
+    /// Show the operation history of resources
     #[command(
         after_help = "Examples:\n  crm resource operations\n  crm resource operations vip node1"
     )]
     Operations {
-        /// Resource; without it, all resources
+        /// Resource (default: all)
         id: Option<String>,
-        /// Node; without it, all nodes
+        /// Node (default: all)
         node: Option<String>,
     },
     /// Show the score of each node for each resource
     #[command(after_help = "Example:\n  crm resource scores")]
     Scores,
-    /// Keep the value of a parameter in a file that only root may read
+    /// Store a parameter value in a file readable only by root
     #[command(
         after_help = "The CIB then holds lrm:// in place of the value.\nAll members get the file before anything is started with it; who is away gets it on coming back.\nRemote nodes need a copy by hand.\n\nExamples:\n  crm resource secret fence1 set passwd s3cret\n  crm resource secret fence1 stash passwd\n  crm resource secret fence1 check passwd"
     )]
     Secret(Secret),
-    /// Have a resource's agent write a trace of what it does
+    /// Enable tracing for a resource's agent
     #[command(
         after_help = "Examples:\n  crm resource trace db monitor\n  crm resource trace db monitor 10s /var/log/trace"
     )]
     Trace(Trace),
-    /// End the tracing of a resource's agent
+    /// Disable tracing for a resource's agent
     #[command(after_help = "Example:\n  crm resource untrace db")]
     Untrace(Trace),
 }
@@ -485,16 +487,16 @@ pub enum Node {
     /// Show nodes with their attributes
     #[command(alias = "list", after_help = "Example:\n  crm node show")]
     Show {
-        /// Node; without it, all nodes
+        /// Node (default: all)
         node: Option<String>,
     },
     /// Show the state of nodes as XML
     #[command(after_help = "Example:\n  crm node status node1")]
     Status {
-        /// Node; without it, all nodes
+        /// Node (default: all)
         node: Option<String>,
     },
-    /// Move all resources off a node, and run none there
+    /// Put a node in standby: move all resources off it
     #[command(
         after_help = "Examples:\n  crm -w node standby node1\n  crm node standby node1 reboot"
     )]
@@ -505,28 +507,28 @@ pub enum Node {
     /// Let a node run resources again
     #[command(after_help = "Example:\n  crm node online node1")]
     Online {
-        /// Node; without it, this node
+        /// Node (default: this node)
         node: Option<String>,
     },
-    /// Have the cluster leave alone what runs on a node
+    /// Put a node in maintenance: stop managing its resources
     #[command(after_help = "Example:\n  crm node maintenance node1")]
     Maintenance {
-        /// Node; without it, this node
+        /// Node (default: this node)
         node: Option<String>,
     },
-    /// End the maintenance of a node
+    /// Take a node out of maintenance
     #[command(after_help = "Example:\n  crm node ready node1")]
     Ready {
-        /// Node; without it, this node
+        /// Node (default: this node)
         node: Option<String>,
     },
-    /// Fence a node: a fence device resets it
+    /// Fence a node: reset it with a fence device
     #[command(after_help = "Example:\n  crm node fence node1")]
     Fence {
         /// The node
         node: String,
     },
-    /// Vouch that a node is off; the cluster then starts elsewhere what ran there
+    /// Confirm that a node is powered off, so that its resources are recovered elsewhere
     #[command(
         after_help = "At a terminal, it first shows what will start where, and asks.\n\n\
             Examples:\n  crm node clearstate node1\n  crm node clearstate node1 --dry-run"
@@ -534,7 +536,7 @@ pub enum Node {
     Clearstate {
         /// The node
         node: String,
-        /// What happens before it
+        /// Preview and confirmation options
         #[command(flatten)]
         how: Vouching,
     },
@@ -547,7 +549,7 @@ pub enum Node {
         #[arg(required = true, num_args = 3..)]
         words: Vec<String>,
     },
-    /// Show, set or delete a capacity of a node
+    /// Show, set or delete a utilization attribute of a node
     #[command(after_help = "Example:\n  crm node utilization node1 set memory 16384")]
     Utilization {
         /// NODE show|set|delete NAME [VALUE]
@@ -569,22 +571,22 @@ pub enum Node {
     Delete {
         /// The node
         node: String,
-        /// What happens before it
+        /// Preview and confirmation options
         #[command(flatten)]
         how: Vouching,
     },
-    /// Show the names of the cluster's machines
+    /// Show the host names of the cluster nodes
     #[command(after_help = "Example:\n  crm node server")]
     Server {
-        /// Show only these
+        /// Show only these nodes
         names: Vec<String>,
     },
 }
 
-/// Words for another command.
+/// Arguments passed through to another command.
 #[derive(Debug, Args)]
 pub struct Passed {
-    /// Its arguments, as shown below
+    /// Arguments, as described below
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub words: Vec<String>,
 }
@@ -595,7 +597,7 @@ pub struct Passed {
     after_help = "Examples:\n  crm explain vip                       why it is where it is, and what would change that\n  crm explain vip --node node2          why (not) on this node\n  crm explain vip --scores              what each node is worth to it, and why\n  crm explain node node2                why it is fenced, in standby, ...; what it may run\n  crm explain --transition              why each action of the current plan is in it\n  crm explain --transition 7            the same of a saved one (see crm history)\n  crm explain --transition ./pe-warn-3.bz2\n  crm -c cib.xml explain vip --json"
 )]
 pub struct Explain {
-    /// A resource, or `node` and the name of one
+    /// A resource, or `node` followed by a node name
     #[arg(value_name = "RESOURCE|node NODE", num_args = 0..=2)]
     pub what: Vec<String>,
     /// Explain why the resource can, or can't, run on this node
@@ -604,7 +606,7 @@ pub struct Explain {
     /// Explain each action of the current plan, or of a saved one (NUMBER, pe-warn-NUMBER or a file)
     #[arg(short, long, value_name = "NUMBER|FILE", num_args = 0..=1, default_missing_value = "")]
     pub transition: Option<String>,
-    /// Show what each node is worth to each resource, and where that comes from
+    /// Show each resource's score on each node, and what contributes to it
     #[arg(short, long)]
     pub scores: bool,
     /// Print JSON
@@ -612,7 +614,7 @@ pub struct Explain {
     pub json: bool,
 }
 
-/// Read a line of the shell into a command.
+/// Parses a shell line into a command.
 pub(crate) fn parse_line(words: &[String]) -> Result<Line, clap::Error> {
     let matches = Line::command().try_get_matches_from(words)?;
     Line::from_arg_matches(&matches)

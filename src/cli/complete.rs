@@ -1,4 +1,5 @@
-//! What may come next on a line: commands, names of what is configured, agents and what they take, options of the cluster.
+//! Tab completion: commands, configured object names, agents and their parameters, and cluster
+//! options.
 
 use clap::CommandFactory;
 use rustyline::{
@@ -27,20 +28,20 @@ mod word;
 pub(crate) use text::{Offer, in_text};
 pub(crate) use word::Candidate;
 
-/// Words that every level knows.
+/// Commands available at every level.
 pub(super) const EVERYWHERE: &[&str] = &[
     "help", "up", "cd", "quit", "bye", "exit", "end", "back", "ls",
 ];
-/// What begins a part of a resource.
+/// Keywords that start a section of a resource definition.
 const PARTS: [&str; 4] = ["params", "meta", "op", "utilization"];
-/// What they are for.
+/// Help texts for `PARTS`.
 const OF_PARTS: [&str; 4] = [
     "what the agent is told",
     "what the cluster makes of it",
     "an operation: how often, and how long it may take",
     "what it needs of a node's capacity",
 ];
-/// Operations of resources.
+/// Resource operations and their help texts.
 const OPERATIONS: [(&str, &str); 6] = [
     ("monitor", "look whether it runs"),
     ("start", "start it"),
@@ -58,7 +59,7 @@ pub(super) struct Names {
     resources: Vec<String>,
 }
 
-/// Those of what is configured.
+/// Returns the names of the configured objects.
 pub(super) fn names(shell: &mut Shell) -> Names {
     shell.cib().map(|cib| names_in(&cib)).unwrap_or_default()
 }
@@ -84,7 +85,8 @@ fn named(configuration: Option<&Element>, sections: &[&str]) -> Vec<String> {
             ) || element.tag().starts_with("rsc_")
         })
         .filter_map(|element| element.get("uname").or_else(|| element.id()))
-        // Nobody can type the others, and a terminal that lists them would act on them.
+        // Skip names with control characters: they cannot be typed, and a terminal would interpret
+        // them.
         .filter(|name| visible(name) == *name)
         .map(str::to_owned)
         .collect();
@@ -93,9 +95,9 @@ fn named(configuration: Option<&Element>, sections: &[&str]) -> Vec<String> {
     found
 }
 
-/// What may follow these words on a command line.
+/// Returns the completions that can follow these command-line words.
 pub(crate) fn candidates(shell: &mut Shell, before: &[&str]) -> Vec<String> {
-    // Options in between are not among the words that lead to a command.
+    // Options are not part of the command path.
     let before: Vec<&str> = before
         .iter()
         .copied()
@@ -109,19 +111,19 @@ pub(crate) fn candidates(shell: &mut Shell, before: &[&str]) -> Vec<String> {
         .collect()
 }
 
-/// Completion: commands of the level first, then what belongs to the place in the line.
+/// The completer: offers the level's commands, then arguments that fit the position in the line.
 pub(super) struct Words {
     pub(super) level: Option<&'static str>,
     pub(super) names: Names,
 }
 
 impl Words {
-    /// At a level, with names of what is configured.
+    /// Creates a completer for a level, with the configured names.
     pub(super) fn new(level: Option<&'static str>, names: Names) -> Self {
         Self { level, names }
     }
 
-    /// What the word that was begun can become.
+    /// Returns the completions of the prefix `begun`.
     fn fitting(&self, before: &[&str], begun: &str) -> Vec<Candidate> {
         let mut found = self.candidates(before, begun);
         if let Some((name, _)) = begun.split_once('=') {
@@ -178,7 +180,7 @@ impl Words {
         found
     }
 
-    /// Where only a resource can stand, or only a node.
+    /// Returns candidates for positions that take only a resource or only a node.
     fn of_kind(&self, command: &str, given: &[&str]) -> Option<Vec<Candidate>> {
         let Names {
             nodes, resources, ..
@@ -200,7 +202,7 @@ fn bare(names: &[String]) -> Vec<Candidate> {
     names.iter().map(Candidate::bare).collect()
 }
 
-/// What belongs to a place in a statement; none where it is names of what is configured.
+/// Returns candidates for a position in a statement; `None` where configured names apply.
 fn of_place_in(statement: &str, given: &[&str], begun: &str) -> Option<Vec<Candidate>> {
     let parts = || {
         let parts = PARTS.iter().zip(OF_PARTS);
@@ -249,7 +251,7 @@ fn of_place_in(statement: &str, given: &[&str], begun: &str) -> Option<Vec<Candi
     }
 }
 
-/// Agents by their full names, once it is said of which kind; before that, the kinds.
+/// Completes the agent class first, then full agent names.
 fn agents(begun: &str) -> Vec<Candidate> {
     let of = |class: &str, provider: Option<&str>| -> Vec<Candidate> {
         let kind = match provider {
@@ -279,14 +281,15 @@ fn agents(begun: &str) -> Vec<Candidate> {
     }
 }
 
-/// Parameters that an agent takes.
+/// Returns the parameters of an agent.
 fn params(agent: &str) -> Vec<Candidate> {
     let standard = Standard::of(agent.split(':').next().unwrap_or_default());
-    // Init scripts and units take none, and what the former do when they are asked is anybody's guess.
+    // Init scripts and units take no parameters, and init scripts may do anything when asked for
+    // metadata.
     if !matches!(standard, Standard::Ocf | Standard::Stonith) {
         return Vec::new();
     }
-    // Nobody asked for the words of a failure.
+    // Completion ignores errors.
     let text = agents::metadata(agent).map(|(_, text)| text);
     let root = xml::parse(text.unwrap_or_default().as_bytes(), &Limits::METADATA);
     let root = root.ok();
@@ -301,19 +304,19 @@ fn params(agent: &str) -> Vec<Candidate> {
     found
 }
 
-/// Each parameter of metadata.
+/// Converts metadata parameters to candidates.
 fn described(parameters: impl Iterator<Item = Element>) -> Vec<Candidate> {
     parameters
         .filter_map(|it| Candidate::of_parameter(&it))
         .collect()
 }
 
-/// Meta attributes of resources.
+/// Returns the resource meta attributes.
 fn metas() -> Vec<Candidate> {
     described(tools::resource::meta_attributes())
 }
 
-/// What is said of an operation.
+/// Returns the attributes of an operation.
 fn of_operations() -> Vec<Candidate> {
     let word = |name: &str, help: &str, default: Option<&str>, unit, values: &[&str]| Candidate {
         text: format!("{name}="),
@@ -379,7 +382,7 @@ impl Completer for Words {
             start,
             found
                 .map(|Candidate { text: word, .. }| {
-                    // Behind these the word goes on.
+                    // Add no space after `=` or `:`, since the word continues.
                     let end = if word.ends_with(['=', ':']) { "" } else { " " };
                     Pair {
                         replacement: format!("{word}{end}"),
@@ -432,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_in_a_statement_has_its_own_words() {
+    fn candidates_depend_on_position_in_statement() {
         assert_eq!(after("", "primi"), ["primitive"]);
         assert_eq!(after("primitive", ""), [""; 0]);
         assert_eq!(after("primitive d", "o"), ["ocf:"]);
@@ -452,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resource_is_moved_to_a_node() {
+    fn move_completes_resource_then_node() {
         assert_eq!(at_level("resource", "move", ""), ["vip"]);
         assert_eq!(at_level("resource", "move vip", ""), ["n1"]);
         assert_eq!(at_level("node", "standby", ""), ["n1"]);

@@ -1,4 +1,4 @@
-//! Completions for shells, made from the same definitions as the help.
+//! Shell completion scripts, generated from the same definitions as the help.
 
 use std::{io::Write, process::ExitCode};
 
@@ -7,7 +7,7 @@ use clap_complete::{Shell, generate};
 
 use super::args::Crm;
 
-/// Print the completions of `systole`, with the shell below it, or of `crm` alone.
+/// Prints the completion script for `systole`, including its `crm` subcommand, or for `crm` alone.
 pub fn print(shell: Shell, program: &str, systole: Command) -> ExitCode {
     let mut command = match program {
         "crm" => Crm::command(),
@@ -24,8 +24,8 @@ pub fn print(shell: Shell, program: &str, systole: Command) -> ExitCode {
     }
 }
 
-/// What the definitions do not know: names of resources and nodes, which `crm` itself looks up when Tab is pressed. Where it
-/// finds nothing, what was made from the definitions is offered.
+/// Returns the script fragment that completes resource and node names by calling `crm` when Tab is
+/// pressed. If that finds nothing, the static completions are offered.
 fn names(shell: Shell) -> &'static str {
     match shell {
         Shell::Bash => {
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn completions_know_the_levels() {
+    fn completions_include_subcommands() {
         let mut text = Vec::new();
         generate(Shell::Bash, &mut Crm::command(), "crm", &mut text);
         let text = String::from_utf8(text).expect("text");

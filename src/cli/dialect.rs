@@ -1,21 +1,23 @@
-//! Which form of the tools' XML is spoken on this machine. A client may check what it reads against the schema that is
-//! installed beside it, and pcs refuses all of what has one attribute that the schema does not know. So what came after
-//! an old schema is left out where that is the newest one.
+//! Selects the XML API version of the tools' output. Clients may validate it against the installed
+//! schema, and pcs rejects a whole document for one unknown attribute. If the newest installed
+//! schema is old, later attributes are therefore omitted.
 //!
-//! Clients call the tools by their known names. Who calls `systole TOOL` knows us and reads what we say today, unless
-//! PCMK_schema_directory says which schema counts.
+//! Clients call the tools by their Pacemaker names. Callers of `systole TOOL` get the current
+//! format, unless PCMK_schema_directory selects a schema.
 //!
-//! Only names of files are looked at: each `api-result-MAJOR.MINOR.rng` stands for a form that clients here understand.
+//! Only file names are examined: each `api-result-MAJOR.MINOR.rng` stands for a version that local
+//! clients understand.
 
 use std::path::{Path, PathBuf};
 
 use crate::xml::Element;
 
-/// A form of the output.
+/// An API version: major and minor.
 type Form = (u32, u32);
 
-/// The form of Pacemaker 2.1.5, and what it does not know of what we say. Found by having its schema judge our output.
-/// Gap: forms between this one and ours are answered in ours.
+/// The API version of Pacemaker 2.1.5. `LATER` lists the attributes that it does not know, found by
+/// validating our output against its schema.
+/// Gap: versions between this one and ours get our current format.
 const OLD: Form = (2, 25);
 
 const LATER: &[(&str, &str)] = &[
@@ -31,7 +33,7 @@ const LATER: &[(&str, &str)] = &[
     ("stack", "pacemakerd-state"),
 ];
 
-/// The whole answer of a tool, as clients of this machine understand it.
+/// Adapts a tool's XML result to the API version that local clients understand.
 #[must_use]
 pub(crate) fn spoken_here(document: Element) -> Element {
     let said = std::env::var_os("PCMK_schema_directory").filter(|folder| !folder.is_empty());
@@ -42,8 +44,9 @@ pub(crate) fn spoken_here(document: Element) -> Element {
     spoken(newest(&folder.join("api")), document)
 }
 
-/// Whether the caller knows today's tools. Who calls one by its known name is taken for a client of 2.1, unless a newer schema lies
-/// there; who names a folder of schemas without any of that time is not.
+/// Whether the caller expects the current tools. A caller that uses a Pacemaker tool name is
+/// assumed to be a 2.1 client unless a newer schema is installed; one that sets a schema directory
+/// without any 2.1 schema is not.
 pub(crate) fn is_todays() -> bool {
     let said = std::env::var_os("PCMK_schema_directory").filter(|folder| !folder.is_empty());
     let is_said = said.is_some();
@@ -52,14 +55,15 @@ pub(crate) fn is_todays() -> bool {
         .is_none_or(|folder| newest(&folder.join("api")).map_or(is_said, |form| form > OLD))
 }
 
-/// Where the schema that counts is: said in the environment, or where a client of the tool called so would look.
+/// Returns the schema directory: from the environment, or the default one if the tool was called by
+/// its Pacemaker name.
 fn folder(said: Option<PathBuf>, called: &Path) -> Option<PathBuf> {
     let by_own_name = called.file_name().is_some_and(|name| name == "systole");
     let usual = || PathBuf::from(super::schemas::USUAL);
     said.or_else(|| (!by_own_name).then(usual))
 }
 
-/// The newest form whose schema is there; none where there is no schema.
+/// Returns the newest API version that has a schema; `None` if there is no schema.
 fn newest(folder: &Path) -> Option<Form> {
     let entries = std::fs::read_dir(folder).ok()?;
     let names = entries.flatten().map(|entry| entry.file_name());
@@ -104,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_schema_gets_what_it_knows() {
+    fn old_schema_omits_later_attributes() {
         let old = spoken(Some((2, 25)), answer());
         assert_eq!(old.get("api-version"), Some("2.25"));
         let rsc = old.find_id("r").expect("it is there");
@@ -115,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn who_calls_us_by_our_name_reads_what_we_say_today() {
+    fn systole_name_selects_current_format() {
         let of =
             |said: Option<&str>, called: &str| folder(said.map(PathBuf::from), Path::new(called));
         let usual = Some(PathBuf::from(crate::cli::schemas::USUAL));
@@ -127,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_schema_counts() {
+    fn picks_newest_schema() {
         let folder = tempfile::tempdir().expect("a folder");
         assert_eq!(newest(&folder.path().join("none")), None);
         for name in [

@@ -1,4 +1,5 @@
-//! From arguments to a command: `systole crm ...`, `crm ...`, `systole status`, and the tools by their known names.
+//! Dispatches on the arguments: `systole crm ...`, `crm ...`, `systole status`, and the tools by
+//! their Pacemaker names.
 
 use std::{
     io::{IsTerminal, Write},
@@ -23,10 +24,10 @@ use super::{
     shell::Shell,
 };
 
-/// Asked by shells that complete words.
+/// The option that shell completion scripts pass.
 pub(crate) const COMPLETE: &str = "--complete";
 
-/// Run when the program was called as the shell or as one of the tools.
+/// Runs the crm shell or a tool if the binary was invoked as one. Returns the exit code.
 pub fn called_as(args: &[String]) -> Option<u8> {
     let program = args.first()?;
     let name = Path::new(program).file_name()?.to_str()?;
@@ -54,7 +55,7 @@ fn code(exit: CrmExit) -> u8 {
     u8::try_from(exit.0).unwrap_or(1)
 }
 
-/// Words that may come next, for shells that complete.
+/// Prints completion candidates for shell completion scripts.
 fn complete(words: &[String]) -> CrmExit {
     let mut shell = Shell::new(reach(None));
     let before: Vec<&str> = words
@@ -69,7 +70,7 @@ fn complete(words: &[String]) -> CrmExit {
     }
 }
 
-/// The crm shell.
+/// Runs the crm shell.
 fn crm(words: &[String]) -> CrmExit {
     if let Some((first, rest)) = words.split_first()
         && first == COMPLETE
@@ -130,15 +131,15 @@ fn crm(words: &[String]) -> CrmExit {
     }
     match result.and(flushed) {
         Ok(()) => CrmExit::OK,
-        // A reader that has seen enough is no failure.
+        // A closed output pipe is not an error.
         Err(failure) if failure.exit == CrmExit::IO && failure.message.is_empty() => CrmExit::OK,
         Err(failure) => shell.fail(&failure),
     }
 }
 
-/// A message of clap: help and version are what was asked for, everything else is wrong usage.
+/// Prints a clap message. Help and version requests succeed; everything else is a usage error.
 pub fn wrong_usage(error: &clap::Error) -> CrmExit {
-    // Nobody is there to read it when the stream is gone.
+    // Nothing can be reported if the stream is closed.
     let _ = error.print();
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => CrmExit::OK,

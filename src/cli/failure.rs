@@ -1,4 +1,4 @@
-//! What went wrong, as an administrator reads it: the message, the word that is wrong, the cure, the exit code.
+//! User-facing errors: a message, the offending source span, a hint and the exit code.
 
 use std::{fmt, io::stderr, ops::Range};
 
@@ -10,24 +10,24 @@ use super::{
 };
 use crate::{cib, language::SyntaxError, terms::CrmExit};
 
-/// Columns of the piece of source that is shown, where there is no terminal.
+/// Width of the source excerpt when the output is not a terminal.
 const WIDTH: usize = 100;
 
-/// A command that was refused or failed.
+/// The error of a rejected or failed command.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Failure {
     /// Exit code of the program.
     pub exit: CrmExit,
-    /// What is wrong, naming the object.
+    /// The problem, naming the affected object.
     pub message: String,
-    /// What to do about it.
+    /// A hint on how to fix it.
     pub help: Option<String>,
-    /// The text with the wrong word.
+    /// The source text and the offending span.
     pub source: Option<(String, Range<usize>)>,
 }
 
 impl Failure {
-    /// A failure.
+    /// Creates an error.
     pub fn new(exit: CrmExit, message: impl Into<String>) -> Self {
         Failure {
             exit,
@@ -37,19 +37,19 @@ impl Failure {
         }
     }
 
-    /// Wrong usage.
+    /// Creates a usage error.
     pub fn usage(message: impl Into<String>) -> Self {
         Failure::new(CrmExit::USAGE, message)
     }
 
-    /// The same with its cure.
+    /// Adds a hint.
     #[must_use]
     pub fn cure(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
         self
     }
 
-    /// A wrong word in a text.
+    /// Creates an error that points into a source text.
     pub fn syntax(error: SyntaxError, source: &str, exit: CrmExit) -> Self {
         Failure {
             exit,
@@ -59,7 +59,7 @@ impl Failure {
         }
     }
 
-    /// Tell it. Nothing is left to do when standard error is gone.
+    /// Prints the error. Failures to write to standard error are ignored.
     pub fn tell(&self, errors: &mut Out, colour: bool) {
         if self.message.is_empty() {
             return;
@@ -71,7 +71,7 @@ impl Failure {
             GraphicalTheme::none()
         };
         let mut text = String::new();
-        // Programs look for a message in one line.
+        // Wrap only on a terminal: scripts expect a message on one line.
         let columns = shown.as_ref().map(|_| terminal::size(stderr()).0);
         let handler = GraphicalReportHandler::new_themed(theme)
             .with_width(columns.unwrap_or(WIDTH))
@@ -83,7 +83,8 @@ impl Failure {
         let _ = errors.paint(text.trim_start_matches('\n'));
     }
 
-    /// The same for a terminal: it may name what users wrote.
+    /// Returns a copy with control characters escaped for a terminal, since it may contain user
+    /// input.
     fn visible(&self) -> Self {
         let source = self.source.as_ref();
         Self {
@@ -132,7 +133,7 @@ impl From<cib::Error> for Failure {
 impl From<std::io::Error> for Failure {
     fn from(error: std::io::Error) -> Self {
         if error.kind() == std::io::ErrorKind::BrokenPipe {
-            // Whoever reads has seen enough, and need not be told.
+            // The reader closed the pipe; print no message.
             return Failure::new(CrmExit::IO, "");
         }
         let exit = match error.kind() {
@@ -144,7 +145,7 @@ impl From<std::io::Error> for Failure {
     }
 }
 
-/// What the system says about one of its codes.
+/// Returns the system's message for an errno value.
 pub(crate) fn system_text(code: i32) -> String {
     let text = std::io::Error::from_raw_os_error(code).to_string();
     match text.strip_suffix(&format!(" (os error {code})")) {

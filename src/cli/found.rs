@@ -1,5 +1,6 @@
-//! `crm cluster init|join|token`: this program again, as `systole init|join|token`. Founding belongs to the daemon's room,
-//! which this one must not know.
+//! Implements `crm cluster init|join|token` by re-executing this binary as
+//! `systole init|join|token`. Bootstrapping belongs to the daemon module, which this module must
+//! not import.
 
 use std::os::unix::process::CommandExt;
 
@@ -7,7 +8,7 @@ use crate::terms::CrmExit;
 
 use super::failure::Failure;
 
-/// Become that command; comes back only when it can't be started.
+/// Replaces this process with the command; returns only if that fails.
 pub fn run(words: &[String]) -> Result<(), Failure> {
     let program = std::env::current_exe()?;
     #[expect(

@@ -1,36 +1,36 @@
-//! Links by which this program is called under the names that people and agents know.
+//! Symlinks that make this binary available under the tool names that users and agents expect.
 
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use super::table;
 
-/// Names that open a door of their own beside those of the tools.
+/// Entry point names in addition to those of the tools.
 const DOORS: &[&str] = &["crm", "crm_simulate"];
 
-/// Names that open a door of their own.
+/// Returns all names under which the binary can be invoked.
 pub fn names() -> impl Iterator<Item = &'static str> {
     DOORS.iter().copied().chain(table::names())
 }
 
-/// What came of making the links.
+/// The result of creating the links.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Made {
-    /// How many there are now.
+    /// Number of links now in place.
     pub links: usize,
-    /// What has a name already and was left alone, with what it is.
+    /// Existing paths that were left alone, with a description of each.
     pub left: Vec<(PathBuf, String)>,
-    /// What was there and is kept under another name.
+    /// Backups of the files that were replaced.
     pub kept: Vec<PathBuf>,
 }
 
-/// Makes all links in `dir`, which is made if it is not there. Links that are right stay as they are, and those to an
-/// older place of this program are led to the new one. Anything else that has one of the names belongs to somebody: it
-/// is left alone, unless `force` says to put it aside as NAME.saved (NAME.saved.2, ... when that is taken). Each name is
-/// changed at once, so a tool is there at any time.
+/// Creates all links in `dir`, creating it if needed. Correct links are kept, and links to an old
+/// location of this binary are updated. Any other file with one of the names is left alone, unless
+/// `force` is set, which saves it as NAME.saved (NAME.saved.2, ... if that exists). Each link is
+/// replaced atomically, so the tool is always available.
 ///
 /// # Errors
-/// Names the link that could not be made.
+/// The error names the link that could not be created.
 pub fn make(dir: &Path, program: &Path, force: bool) -> std::io::Result<Made> {
     let named = |path: &Path, e: std::io::Error| {
         std::io::Error::new(
@@ -64,12 +64,12 @@ pub fn make(dir: &Path, program: &Path, force: bool) -> std::io::Result<Made> {
 
 const DIRECTORY: &str = "a directory";
 
-/// What has a name now.
+/// What currently exists at a link's path.
 enum Standing {
     Free,
-    /// Our link.
+    /// A correct link.
     Right,
-    /// A link to this program at another place, or to nothing.
+    /// A link to another location of this binary, or a dangling link.
     Old,
     Foreign(String),
 }
@@ -95,18 +95,18 @@ fn standing(path: &Path, program: &Path) -> std::io::Result<Standing> {
     })
 }
 
-/// A link takes the place of what is there, at once.
+/// Atomically replaces `path` with a link.
 fn replace(path: &Path, program: &Path) -> std::io::Result<()> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let beside = path.with_file_name(format!(".{name}.{}", uuid::Uuid::new_v4()));
     symlink(program, &beside)?;
     std::fs::rename(&beside, path).inspect_err(|_| {
-        // The link that nobody knows is of no use.
+        // Remove the temporary link.
         let _ = std::fs::remove_file(&beside);
     })
 }
 
-/// A second name for what is there, under which it stays: `NAME.saved`, or with a number if that is something else already.
+/// Backs `path` up as `NAME.saved`, adding a number if that name is taken by something else.
 fn aside(path: &Path) -> std::io::Result<PathBuf> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let target = std::fs::read_link(path).ok();
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_belongs_to_others_is_left_alone_and_the_rest_is_made() {
+    fn creates_links_and_leaves_foreign_files_alone() {
         let dir = tempfile::tempdir().expect("a folder");
         let at = |name: &str| dir.path().join(name);
         let program = Path::new("/opt/new/systole");
@@ -164,7 +164,7 @@ mod tests {
         let again = make(dir.path(), program, false).expect("they are there");
         assert_eq!((again.links, again.kept), (names().count() - 1, Vec::new()));
 
-        // The program has another name, then the one before, and so on: `crm.saved` is somebody's.
+        // Alternate between two binary names while `crm.saved` is already taken.
         let programs = ["systole-1", "systole-2"].map(|name| dir.path().join(name));
         for program in &programs {
             std::fs::write(program, "").expect("a file");

@@ -1,5 +1,6 @@
-//! Manual pages, made from the same definitions as the help: one for `systole`, one for each command of it and of the crm
-//! shell, and one for each tool by its known name, made from what the tool prints for `--help`.
+//! Man pages generated from the same definitions as the help: one for `systole`, one for each of
+//! its commands and each crm shell command, and one for each Pacemaker-compatible tool, built from
+//! its `--help` output.
 
 use std::io::{Error, Result};
 use std::path::Path;
@@ -10,21 +11,21 @@ use clap_mangen::roff::{Inline, Roff, bold, italic, roman};
 
 use super::{args::Crm, cmd::simulate, table};
 
-/// The section of the manual for programs of administrators.
+/// The manual section for system administration commands.
 const SECTION: &str = "8";
 
 const MANUAL: &str = "Systole";
 
-/// The page of the file in which an administrator sets what is this machine's own.
+/// The man page of the node-local settings file.
 const SETTINGS: &str = include_str!("man/systole.toml.5");
 
-/// Commands of `systole` whose options clap does not know; they have pages of their own.
+/// `systole` commands whose options clap does not know; they have separate pages.
 const ELSEWHERE: &[&str] = &["crm", "simulate", "demo", "lab", "agent"];
 
-/// Writes all pages into `dir`, which is made if it is not there, and tells how many.
+/// Writes all pages into `dir`, creating it if needed. Returns the number of pages.
 ///
 /// # Errors
-/// Names the file that could not be written.
+/// The error names the file that could not be written.
 pub fn write(dir: &Path, systole: Command) -> Result<usize> {
     let failed = |path: &Path, error: Error| {
         let text = format!("failed to write {}: {error}", path.display());
@@ -41,7 +42,7 @@ pub fn write(dir: &Path, systole: Command) -> Result<usize> {
     Ok(pages.len() + 1)
 }
 
-/// Names and texts of all pages.
+/// Returns the name and text of every page.
 fn pages(systole: Command) -> Result<Vec<(String, Vec<u8>)>> {
     let mut pages = Vec::new();
     tree(systole, ELSEWHERE, &mut pages)?;
@@ -54,7 +55,7 @@ fn pages(systole: Command) -> Result<Vec<(String, Vec<u8>)>> {
     Ok(pages)
 }
 
-/// A command and all that is below it, but for `without`.
+/// Generates the pages of a command and its subcommands, except those in `without`.
 fn tree(command: Command, without: &[&str], pages: &mut Vec<(String, Vec<u8>)>) -> Result<()> {
     let mut command = command.disable_help_subcommand(true);
     command.build();
@@ -72,7 +73,7 @@ fn below(command: &Command, without: &[&str], pages: &mut Vec<(String, Vec<u8>)>
 }
 
 fn page(command: &Command) -> Result<Vec<u8>> {
-    // What stands behind the options are examples, whose lines must stay lines.
+    // The text after the options contains examples, so its line breaks must be kept.
     let after = command
         .get_after_long_help()
         .or(command.get_after_help())
@@ -124,7 +125,7 @@ fn see_also(roff: &mut Roff, names: &[&str]) {
     roff.text(words);
 }
 
-/// A page from the text of a help: `name - what it is`, headings, lines of options.
+/// Converts help text to a man page: `name - description`, headings and option lines.
 fn of_help(name: &str, help: &str) -> Result<Vec<u8>> {
     let mut lines = help.lines();
     let first = lines.clone().next().unwrap_or_default();
@@ -207,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_help_becomes_a_page() {
+    fn converts_help_to_man_page() {
         let help = "tool - does it\n\nUsage: tool [OPTIONS]\n\nOptions:\n  -x, --file=FILE  Read\n                   it\n  --all\n";
         let text = of_help("tool", help).expect("memory takes it");
         let text = String::from_utf8(text).expect("text");

@@ -1,7 +1,9 @@
-//! The command line: what administrators and agents type, and what they read.
-//! Enters: arguments, lines at a prompt, files in the crm shell's language or XML.
-//! Leaves: atomic `cib::Command`s over the daemon's socket (or to a CIB file), text and JSON.
-//! May touch: terminal, files that the user names, the local socket; agents through `crate::process`.
+//! The command-line interface for administrators and resource agents.
+//! Inputs: arguments, interactive commands, and files in crm shell syntax or XML.
+//! Outputs: atomic `cib::Command`s sent over the daemon's socket (or applied to a CIB file), text
+//! and JSON.
+//! Side effects: the terminal, files named by the user, the local socket; runs agents through
+//! `crate::process`.
 
 pub mod access;
 pub(crate) mod admin;

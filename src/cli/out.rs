@@ -1,23 +1,23 @@
-//! Where a command writes to.
+//! Command output, protected against terminal escape injection.
 //!
-//! What users wrote (names, values, comments, what an agent printed) is shown by a terminal as text and does nothing there:
-//! it moves no cursor, hides nothing and turns no line around. So on a terminal every control character is shown by its
-//! number. A pipe or a file gets the bytes as they are: nothing is carried out there, and programs read back what was
-//! written. Colours and cursors of our own go through [`Out::paint`].
+//! User-supplied text (names, values, comments, agent output) must not move the cursor, hide text
+//! or reverse its direction, so on a terminal every control character is printed as its code point.
+//! Pipes and files get the bytes unchanged: nothing interprets them there, and scripts must read
+//! back what was written. Our own colours and cursor movements go through [`Out::paint`].
 
 use std::borrow::Cow;
 use std::io::{IsTerminal, Write};
 use std::sync::Arc;
 use std::sync::Mutex;
 
-/// A stream, a file, or whatever else takes bytes.
+/// An output stream, file or other writer.
 pub struct Out {
     to: Box<dyn Write>,
     terminal: bool,
 }
 
 impl Out {
-    /// One of the standard streams.
+    /// Wraps a standard stream.
     pub fn on(stream: impl Write + IsTerminal + 'static) -> Self {
         Self {
             terminal: stream.is_terminal(),
@@ -25,7 +25,7 @@ impl Out {
         }
     }
 
-    /// A file, or what is read by ourselves.
+    /// Wraps a file or an in-memory buffer.
     pub fn to(writer: impl Write + 'static) -> Self {
         Self {
             to: Box::new(writer),
@@ -33,15 +33,16 @@ impl Out {
         }
     }
 
-    /// Whether a person looks at it.
+    /// Whether the output is a terminal.
     pub(crate) fn is_terminal(&self) -> bool {
         self.terminal
     }
 
-    /// Write what moves the cursor or has colours. What users wrote has to be made [`visible`] before it is put into it.
+    /// Writes text with escape sequences. User-supplied parts must be escaped with [`visible`]
+    /// first.
     ///
     /// # Errors
-    /// The stream is gone.
+    /// Fails if the stream is closed.
     pub(crate) fn paint(&mut self, text: &str) -> std::io::Result<()> {
         self.to.write_all(text.as_bytes())
     }
@@ -62,13 +63,14 @@ impl Write for Out {
     }
 }
 
-/// Whether a terminal does something else with it than to show it. The last ones turn around the order of what follows.
+/// Whether a terminal would interpret the character instead of showing it. The last ranges are
+/// bidirectional controls.
 fn acts(c: char) -> bool {
     (c.is_control() && !matches!(c, '\n' | '\t'))
         || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// A text with each character that a terminal would act on as `\u{..}`.
+/// Escapes each character that a terminal would interpret as `\u{..}`.
 pub(crate) fn visible(text: &str) -> Cow<'_, str> {
     if !text.contains(acts) {
         return text.into();
@@ -83,7 +85,7 @@ pub(crate) fn visible(text: &str) -> Cow<'_, str> {
     shown.into()
 }
 
-/// The same where positions in the text count: every byte of such a character is a `?`.
+/// Like `visible`, but preserves byte offsets: each byte of such a character becomes `?`.
 pub(crate) fn visible_in_place(text: &str) -> String {
     let shown = |c: char| match acts(c) {
         true => "?".repeat(c.len_utf8()),
@@ -92,12 +94,12 @@ pub(crate) fn visible_in_place(text: &str) -> String {
     text.chars().map(shown).collect()
 }
 
-/// Output that is not for a stream.
+/// An in-memory output buffer.
 #[derive(Clone, Default)]
 pub(crate) struct Kept(Arc<Mutex<Vec<u8>>>);
 
 impl Kept {
-    /// What was written so far.
+    /// Takes the text written so far.
     pub(crate) fn take(&self) -> String {
         let bytes = std::mem::take(&mut *self.0.lock().expect("no panic while held"));
         String::from_utf8_lossy(&bytes).into_owned()
@@ -124,7 +126,7 @@ mod tests {
     use crate::cli::out::Kept;
 
     #[test]
-    fn on_a_terminal_text_of_users_is_text() {
+    fn escapes_control_characters_on_a_terminal() {
         let text = "a\tb\u{1b}[2J\r\u{9b}1A\u{7f}\u{202e}ä\n";
         let shown = "a\tb\\u{1b}[2J\\u{d}\\u{9b}1A\\u{7f}\\u{202e}ä\n";
         for (terminal, expected) in [(true, shown), (false, text)] {

@@ -1,4 +1,4 @@
-//! The prompt with its levels, and files of commands, which are the same without a person.
+//! The interactive shell with its levels, and batch execution of command files.
 
 use std::io::{IsTerminal, Read};
 
@@ -32,7 +32,7 @@ const LEVELS: &[&str] = &[
     "maintenance",
     "site",
 ];
-/// The level that a word means: its name, or the beginning of it where no other command begins so.
+/// Resolves a level by its name or an unambiguous prefix.
 fn level_named(word: &str) -> Option<&'static str> {
     let exact = LEVELS.iter().find(|level| **level == word);
     let begun = || {
@@ -77,15 +77,15 @@ pub(crate) fn name_of(level: &Level) -> Option<&'static str> {
     }
 }
 
-/// Where the prompt is.
+/// The shell's current level and whether it should exit.
 #[derive(Debug, Default)]
 struct Place {
     level: Option<&'static str>,
     done: bool,
 }
 
-/// Commands from a file or from standard input. The first failure ends it; what was configured before it is not
-/// committed.
+/// Runs commands from a file or standard input. Stops at the first error without committing pending
+/// changes.
 pub(crate) fn batch(shell: &mut Shell, file: &str) -> Result<(), Failure> {
     let mut bytes = Vec::new();
     if file == "-" {
@@ -107,7 +107,7 @@ fn script(shell: &mut Shell, source: &str, level: Option<&'static str>) -> Resul
     let lines =
         statements(source).map_err(|error| Failure::syntax(error, source, CrmExit::USAGE))?;
     shell.deferred = true;
-    // A file is no person, whoever started it.
+    // Batch mode never prompts, even if started from a terminal.
     shell.person = false;
     let mut place = Place { level, done: false };
     for line in &lines {
@@ -124,7 +124,7 @@ fn script(shell: &mut Shell, source: &str, level: Option<&'static str>) -> Resul
     leave(shell)
 }
 
-/// Pending changes are committed when the level is left without a person to ask.
+/// Commits pending changes when the level is left non-interactively.
 fn leave(shell: &mut Shell) -> Result<(), Failure> {
     if shell.session.as_ref().is_some_and(Session::is_changed) {
         at_once(shell, false)?;
@@ -132,7 +132,7 @@ fn leave(shell: &mut Shell) -> Result<(), Failure> {
     Ok(())
 }
 
-/// One line: a level to enter or leave, or a command.
+/// Runs one line: enters or leaves a level, or runs a command.
 fn statement(
     shell: &mut Shell,
     place: &mut Place,
@@ -187,7 +187,7 @@ fn statement(
     if let Some(level) = level.filter(|_| inside || !known_above) {
         words.insert(0, level.to_owned());
     }
-    // Statements of the language are read from the source, quotes and places included.
+    // Parse configuration statements from the source text, to keep quotes and positions.
     let name = if words[0] == "configure" {
         words.get(1)
     } else {
@@ -211,7 +211,7 @@ fn statement(
     }
 }
 
-/// What clap says of a line, with the place of the word that it does not like.
+/// Converts a clap error to a failure that points at the offending word.
 fn wrong_words(error: &clap::Error, line: &Statement, source: &str) -> Failure {
     use clap::error::{ContextKind, ContextValue};
     let text = error.to_string();
@@ -263,12 +263,12 @@ fn on_leaving(shell: &mut Shell) -> Result<(), Failure> {
                 shell.session = None;
                 return Ok(());
             }
-            // Nobody is there any more, so nobody wants it.
+            // End of input: discard the changes.
             _ if answer.is_empty() => {
                 shell.session = None;
                 return Ok(());
             }
-            // What was typed for the prompt must not cost what was typed before.
+            // Ask again: a command typed by mistake must not discard pending changes.
             _ => {}
         }
     }
@@ -287,7 +287,8 @@ fn has_command(level: &str, name: &str) -> bool {
         })
 }
 
-/// `crm help`, `crm LEVEL help` or `crm LEVEL help COMMAND`: the words that say what is asked about.
+/// Recognizes `crm help`, `crm LEVEL help` and `crm LEVEL help COMMAND`. Returns the level and the
+/// topic.
 pub(crate) fn asks_for_help(words: &[String]) -> Option<(Option<&str>, &[String])> {
     let (first, rest) = words.split_first()?;
     if first == "help" {
@@ -298,7 +299,7 @@ pub(crate) fn asks_for_help(words: &[String]) -> Option<(Option<&str>, &[String]
     (second == "help").then_some((Some(*level), rest))
 }
 
-/// What help says of the shell, a level or a command.
+/// Prints the help for the shell, a level or a command.
 pub(crate) fn help(
     shell: &mut Shell,
     level: Option<&str>,
@@ -318,7 +319,7 @@ pub(crate) fn help(
     shell.say(&text)
 }
 
-/// A prompt until the end of input.
+/// Runs the interactive shell until end of input.
 pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Result<(), Failure> {
     if !std::io::stdin().is_terminal() {
         let mut bytes = Vec::new();
@@ -330,7 +331,7 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
     let failed = |error: ReadlineError| {
         Failure::new(CrmExit::IO, format!("the terminal can't be read: {error}"))
     };
-    // What fits is listed, as in other shells.
+    // List all matches, as other shells do.
     let config = rustyline::Config::builder().completion_type(CompletionType::List);
     let editor: rustyline::Result<Editor<Words, FileHistory>> = Editor::with_config(config.build());
     let mut editor = editor.map_err(failed)?;
@@ -338,7 +339,7 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
     let history = std::env::var_os("HOME")
         .map(|home| std::path::Path::new(&home).join(".local/share/systole/history"));
     if let Some(history) = &history {
-        // A first prompt has no history.
+        // There is no history file on first use.
         let _ = editor.load_history(history);
     }
     let mut place = Place { level, done: false };
@@ -368,11 +369,11 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
         );
         match editor.readline(&prompt) {
             Ok(line) => {
-                // A line that can't be remembered is run all the same.
+                // Run the line even if it cannot be added to the history.
                 let _ = editor.add_history_entry(line.as_str());
                 one(shell, &mut place, &line);
             }
-            // Ctrl-C drops the line; nothing was changed by it.
+            // Ctrl-C discards the line without changing anything.
             Err(ReadlineError::Interrupted) => {}
             Err(ReadlineError::Eof) if place.level.is_some() => one(shell, &mut place, "up"),
             Err(ReadlineError::Eof) => place.done = true,
@@ -381,7 +382,7 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
     }
     if let Some(history) = &history {
         let folder = history.parent().map(std::fs::create_dir_all);
-        // History is a comfort, not a result.
+        // A failure to save the history is not an error.
         let _ = folder.map(|_| editor.save_history(history));
     }
     Ok(())

@@ -1,8 +1,9 @@
-//! Inputs of the policy that a coordinator saved, one file for each transition, so that anybody can ask later why
-//! something was done: names, the text inside, and finding them again.
+//! Scheduler inputs saved by the DC, one file per transition, so that decisions can be explained
+//! later: their names, format and lookup.
 //!
-//! A file is a CIB with the time of the decision in it (`execution-date`), which is all that a decision depends on.
-//! A comment in front tells which transition it was. Other programs that read CIB files read these, too.
+//! Each file is a CIB with the decision time (`execution-date`), which is everything that a
+//! decision depends on. A leading comment gives the transition number. Other programs can read them
+//! as ordinary CIB files.
 //! // rules/cluster §9.1
 
 use std::fmt;
@@ -12,22 +13,22 @@ use std::time::SystemTime;
 
 use crate::xml::{Element, Limits, ReadError, write};
 
-/// Which file: what was found wrong decides.
+/// The file series, chosen by the severity of the problems found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Series {
-    /// Nothing was wrong.
+    /// No problems.
     Input,
-    /// The policy warned, or part of the plan can't be carried out.
+    /// The policy engine warned, or part of the transition cannot be executed.
     Warn,
-    /// The policy broke a rule, and nothing was done.
+    /// The policy engine violated a graph rule, and nothing was executed.
     Error,
 }
 
 impl Series {
-    /// All of them.
+    /// All series.
     pub const ALL: [Series; 3] = [Series::Input, Series::Warn, Series::Error];
 
-    /// First part of a file's name.
+    /// Returns the file name prefix.
     #[must_use]
     pub fn prefix(self) -> &'static str {
         match self {
@@ -37,7 +38,7 @@ impl Series {
         }
     }
 
-    /// The cluster option that says how many are kept.
+    /// Returns the cluster option that limits the number of files.
     #[must_use]
     pub fn option(self) -> &'static str {
         match self {
@@ -58,7 +59,7 @@ pub struct Name {
 }
 
 impl Name {
-    /// As people and directories write it: `pe-input-7.bz2`, `pe-input-7`, or just `7`.
+    /// Parses `pe-input-7.bz2`, `pe-input-7` or just `7`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Name> {
         let text = text.strip_suffix(".bz2").unwrap_or(text);
@@ -75,8 +76,8 @@ impl Name {
     }
 }
 
-/// The input that is meant: by its name or number, or counted back from the newest as the crm shell does (`-1` is the one
-/// before it). None for what is neither, or where fewer are kept.
+/// Resolves an input by name, by number, or counting back from the newest as the crm shell does
+/// (`-1` is the previous one). Returns `None` if the text is invalid or too few inputs are stored.
 #[must_use]
 pub fn meant(data: &Path, text: &str) -> Option<Name> {
     let Some(back) = text.strip_prefix('-') else {
@@ -92,13 +93,13 @@ impl fmt::Display for Name {
     }
 }
 
-/// Where a node keeps them.
+/// Returns the directory of saved inputs.
 #[must_use]
 pub fn folder(data: &Path) -> PathBuf {
     data.join("pengine")
 }
 
-/// The file of one of them.
+/// Returns the path of a saved input.
 #[must_use]
 pub fn file(data: &Path, name: Name) -> PathBuf {
     folder(data).join(format!("{name}.bz2"))
@@ -106,7 +107,7 @@ pub fn file(data: &Path, name: Name) -> PathBuf {
 
 const MARK: &str = "<!-- systole: nothing is left out; transition ";
 
-/// A decision's input as it is saved, compressed.
+/// Serializes and compresses a scheduler input.
 pub fn pack(cib: &Element, transition: i64, now_s: i64) -> std::io::Result<Vec<u8>> {
     let mut cib = cib.clone();
     cib.set("execution-date", &now_s.to_string());
@@ -116,8 +117,8 @@ pub fn pack(cib: &Element, transition: i64, now_s: i64) -> std::io::Result<Vec<u
     out.finish()
 }
 
-/// The text inside a compressed file, which may be larger than what anybody reads: then it ends early, and its reader
-/// says that it is too large.
+/// Decompresses a saved input. Oversized content is truncated just above the size limit, so that
+/// the parser rejects it as too large.
 pub fn unpack(bytes: &[u8]) -> std::io::Result<Vec<u8>> {
     let mut text = Vec::new();
     bzip2::read::MultiBzDecoder::new(bytes)
@@ -126,8 +127,8 @@ pub fn unpack(bytes: &[u8]) -> std::io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// The number of the transition when this text was saved by a coordinator. Then also private values are in it, as they
-/// were: whoever replaces them removes the mark.
+/// Returns the transition number if the text was saved by a DC. Such a text contains unmasked
+/// private values; code that masks them removes the marker.
 #[must_use]
 pub fn transition_of(text: &[u8]) -> Option<i64> {
     let line = text.strip_prefix(MARK.as_bytes())?;
@@ -138,31 +139,31 @@ pub fn transition_of(text: &[u8]) -> Option<i64> {
 /// One saved input.
 #[derive(Debug, Clone)]
 pub struct Saved {
-    /// Which one.
+    /// Its name.
     pub name: Name,
-    /// The CIB that the policy saw.
+    /// The CIB given to the policy engine.
     pub cib: Element,
-    /// Number of the transition in the coordinator's words.
+    /// The DC's transition number.
     pub transition: Option<i64>,
 }
 
-/// Why one can't be read.
+/// An error reading a saved input.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It can't be read from disk.
+    /// The file cannot be read.
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    /// It is no XML.
+    /// The content is not valid XML.
     #[error("{0}")]
     Xml(#[from] ReadError),
 }
 
-/// Read one of them.
+/// Reads a saved input.
 pub fn read(data: &Path, name: Name) -> Result<Saved, Error> {
     unpacked(name, &std::fs::read(file(data, name))?)
 }
 
-/// The same from what is in its file.
+/// Parses a saved input from its compressed bytes.
 pub fn unpacked(name: Name, packed: &[u8]) -> Result<Saved, Error> {
     let text = unpack(packed)?;
     Ok(Saved {
@@ -172,13 +173,13 @@ pub fn unpacked(name: Name, packed: &[u8]) -> Result<Saved, Error> {
     })
 }
 
-/// All that are there, the oldest first. Their order is that of their times, as numbers begin again at 0.
+/// Lists all saved inputs, oldest first. Sorts by time, since the numbers wrap around to 0.
 pub fn list(data: &Path) -> std::io::Result<Vec<Name>> {
     let found = dated(data)?.into_iter();
     Ok(found.map(|(_, name)| name).collect())
 }
 
-/// The same with the time at which each was written.
+/// Like `list`, with the modification time of each file.
 pub fn dated(data: &Path) -> std::io::Result<Vec<(SystemTime, Name)>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder(data))? {
@@ -201,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_read_in_all_its_forms() {
+    fn parses_all_name_forms() {
         let of = |text| Name::parse(text).map(|name| name.to_string());
         assert_eq!(of("7").as_deref(), Some("pe-input-7"));
         assert_eq!(of("pe-warn-12.bz2").as_deref(), Some("pe-warn-12"));
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_packed_comes_back_with_time_and_number() {
+    fn pack_round_trips_with_time_and_transition_number() {
         let cib = Element::new("cib").with("have-quorum", "0");
         let packed = pack(&cib, 42, 1_000).expect("memory takes all");
         let text = unpack(&packed).expect("it was just packed");

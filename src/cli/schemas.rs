@@ -1,10 +1,10 @@
-//! Files from which other programs learn what a CIB may hold, under the names by which they look for them.
+//! Writes the CIB schema files under the names that other programs expect.
 
 use std::path::{Path, PathBuf};
 
 use crate::cib::schema;
 
-/// Where such files are looked for.
+/// The default schema directory.
 pub const USUAL: &str = "/usr/share/pacemaker";
 
 /// A file that could not be written.
@@ -15,7 +15,7 @@ pub struct NotWritten {
     cause: std::io::Error,
 }
 
-/// Writes a file for each schema into `dir`, which is made if it is not there; how many.
+/// Writes one file per schema into `dir`, creating it if needed. Returns the number of files.
 pub fn write(dir: &Path) -> Result<usize, NotWritten> {
     let named = |path: &Path| {
         let path = path.to_owned();

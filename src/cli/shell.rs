@@ -1,5 +1,5 @@
-//! One run of the shell: the cluster it speaks to, where it writes, and a configuration with changes that are not yet
-//! committed.
+//! The state of a crm shell session: the cluster connection, the output streams and uncommitted
+//! configuration changes.
 
 use regex::Regex;
 use std::io::Write;
@@ -18,7 +18,7 @@ use crate::{
     xml::Element,
 };
 
-/// One run.
+/// A crm shell session.
 pub struct Shell {
     /// The cluster.
     pub access: Box<dyn Access>,
@@ -26,30 +26,30 @@ pub struct Shell {
     pub out: Out,
     /// Standard error.
     pub errors: Out,
-    /// Errors in colour.
+    /// Whether errors are coloured.
     pub colour: bool,
-    /// Do it although there is a warning.
+    /// Whether to proceed despite warnings.
     pub force: bool,
-    /// Wait for what follows.
+    /// Whether to wait for the resulting actions.
     pub wait: bool,
-    /// Somebody sits at the terminal and can be asked.
+    /// Whether a user is at the terminal and can be prompted.
     pub person: bool,
-    /// Each question is answered with no.
+    /// Whether all prompts are answered with no.
     pub declines: bool,
-    /// What is said about the changes of this line.
+    /// The history comment for this line's changes.
     pub comment: Option<String>,
-    /// Changes wait for a commit: at a prompt or in a file of commands.
+    /// Whether changes wait for a commit, as in the interactive shell and in command files.
     pub deferred: bool,
-    /// The configuration, once it was asked for.
+    /// The configuration being edited, loaded on first use.
     pub session: Option<Session>,
-    /// The copy that is worked on instead of the cluster.
+    /// The shadow CIB used instead of the cluster.
     pub copy: Option<String>,
-    /// What of the transitions is shown.
+    /// The filters for `crm history`.
     pub past: View,
 }
 
 impl Shell {
-    /// On the standard streams.
+    /// Creates a shell on the standard streams.
     pub fn new(access: Box<dyn Access>) -> Self {
         let errors = Out::on(std::io::stderr());
         let colour = errors.is_terminal() && std::env::var_os("NO_COLOR").is_none();
@@ -78,17 +78,17 @@ impl Shell {
         Ok(self.session.as_mut().expect("a session was just begun"))
     }
 
-    /// The CIB: with pending changes at a prompt.
+    /// Reads the CIB from the cluster or file.
     pub fn cib(&mut self) -> Result<Cib, Failure> {
         self.access.cib()
     }
 
-    /// Write a line for the reader.
+    /// Prints a line.
     pub fn say(&mut self, text: &str) -> Result<(), Failure> {
         writeln!(self.out, "{}", text.trim_end_matches('\n')).map_err(Failure::from)
     }
 
-    /// Write a page for the reader; at a terminal, lines are broken where it ends.
+    /// Prints text, wrapped to the width of the terminal if there is one.
     pub fn show(&mut self, text: &str) -> Result<(), Failure> {
         match terminal::columns() {
             Some(columns) => self.say(&terminal::wrapped(&visible(text), columns)),
@@ -96,13 +96,13 @@ impl Shell {
         }
     }
 
-    /// Say something beside the result.
+    /// Prints a warning to standard error.
     pub fn warn(&mut self, text: &str) {
-        // Nobody is there to read it when standard error is gone.
+        // Nothing can be reported if standard error is closed.
         let _ = writeln!(self.errors, "warning: {text}");
     }
 
-    /// Ask yes or no; no is the default, also with Ctrl-C and when nobody answers any more.
+    /// Asks a yes/no question. The default is no, also on Ctrl-C and end of input.
     pub fn ask(&mut self, question: &str) -> Result<bool, Failure> {
         if self.declines {
             return Ok(false);
@@ -115,7 +115,7 @@ impl Shell {
         ))
     }
 
-    /// Change the CIB by one patch, and wait for what follows where that was asked.
+    /// Edits the CIB with a single patch and, if requested, waits for the resulting actions.
     pub fn edit(
         &mut self,
         work: impl FnOnce(&mut Element) -> Result<(), Failure>,
@@ -124,7 +124,7 @@ impl Shell {
         self.settle(changed)
     }
 
-    /// Wait for what follows from a change, if there was one and that was asked.
+    /// Waits for the cluster to become idle if something changed and waiting was requested.
     pub fn settle(&mut self, changed: bool) -> Result<(), Failure> {
         if changed && self.wait {
             wait::idle(&mut *self.access, 3600)
@@ -133,7 +133,7 @@ impl Shell {
         }
     }
 
-    /// Send a request to the daemon, and say what comes back.
+    /// Sends a request to the daemon and prints the response.
     pub fn pass(&mut self, request: AdminRequest) -> Result<(), Failure> {
         match self.access.ask(request)? {
             AdminAnswer::Done | AdminAnswer::Written(_) => Ok(()),
@@ -144,34 +144,34 @@ impl Shell {
         }
     }
 
-    /// Tell a failure, and the exit code that goes with it.
+    /// Prints an error and returns its exit code.
     pub fn fail(&mut self, failure: &Failure) -> CrmExit {
         failure.tell(&mut self.errors, self.colour);
         failure.exit
     }
 }
 
-/// What a prompt remembers of what is to be shown.
+/// History filters that persist during an interactive session.
 #[derive(Debug, Default)]
 pub struct View {
-    /// Nothing before this time.
+    /// Start of the time range.
     pub(super) from_s: Option<i64>,
-    /// Nothing after this time.
+    /// End of the time range.
     pub(super) to_s: Option<i64>,
-    /// Nothing that fits one of these.
+    /// Patterns to exclude.
     pub(super) without: Vec<Regex>,
-    /// So many actions on each transition's line.
+    /// Number of actions shown per transition.
     pub(super) deeds: Option<usize>,
 }
 
 impl View {
-    /// Whether a transition of this time is shown.
+    /// Whether a transition at this time is shown.
     pub(super) fn shows_time(&self, time_s: i64) -> bool {
         self.from_s.is_none_or(|from_s| time_s >= from_s)
             && self.to_s.is_none_or(|to_s| time_s <= to_s)
     }
 
-    /// Whether something that was done is shown.
+    /// Whether an action is shown.
     pub(super) fn shows(&self, deed: &str) -> bool {
         !self.without.iter().any(|pattern| pattern.is_match(deed))
     }
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_view_leaves_out_times_and_words() {
+    fn view_filters_by_time_and_pattern() {
         let view = View {
             from_s: Some(10),
             to_s: Some(20),

@@ -1,4 +1,5 @@
-//! The table of all that can be called by a name: commands of the shell, and tools. Nothing below it knows what others there are.
+//! Dispatch table for shell commands and tools. The commands and tools do not know about each
+//! other.
 
 use std::path::Path;
 
@@ -17,7 +18,7 @@ use super::{
     },
 };
 
-/// Run one line that was read from arguments, a file or a prompt.
+/// Runs one command from the arguments, a file or the interactive shell.
 pub(crate) fn run(shell: &mut Shell, line: Line) -> Result<(), Failure> {
     let before = (shell.force, shell.wait);
     shell.force |= line.force;
@@ -131,7 +132,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     TOOLS.iter().map(|(name, _)| *name)
 }
 
-/// What a tool prints for `--help`.
+/// Returns a tool's `--help` output.
 pub(crate) fn help_text(name: &str) -> String {
     let Some((name, run)) = TOOLS.iter().find(|(known, _)| *known == name) else {
         return String::new();
@@ -148,14 +149,14 @@ pub(crate) fn help_text(name: &str) -> String {
     kept.take()
 }
 
-/// Run when the program was called by the name of a tool, with or without a path.
+/// Runs a tool if the binary was invoked under its name, with or without a path.
 pub fn called_as(program: &str, args: &[String]) -> Option<CrmExit> {
     let name = Path::new(program).file_name()?.to_str()?;
-    // As a program that a web server runs.
+    // Invoked as a CGI program.
     let cgi = name == "crm_mon.cgi";
     let name = if cgi { "crm_mon" } else { name };
     let (name, run) = TOOLS.iter().find(|(known, _)| *known == name)?;
-    // There is nothing that `--help` would leave out. Clients look here for what a tool can do.
+    // `--help` already shows everything. Clients use `--help-all` to detect a tool's features.
     let all = |word: &String| {
         if word == "--help-all" {
             "--help".to_owned()
@@ -177,7 +178,7 @@ pub fn called_as(program: &str, args: &[String]) -> Option<CrmExit> {
     Some(tool.close(name, result))
 }
 
-/// `crm report` takes the words of `crm_report`: it is that tool, on what the shell works on, and to where it writes.
+/// Implements `crm report` by running `crm_report` with the shell's cluster connection and output.
 fn report(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let nothing: Box<dyn Access> = Box::new(File::new(""));
     let mut tool = Tool {
@@ -191,7 +192,7 @@ fn report(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     result
 }
 
-/// Refuses words that no CIB can hold, such as values with colours for a terminal: stored, they would say something else.
+/// Rejects arguments that a CIB cannot store unchanged, such as values with terminal colour codes.
 pub(crate) fn check_words(words: &[String]) -> Result<(), Failure> {
     let wrong = |word: &String| Some((word.clone(), xml::forbidden(word)?.1));
     match words.iter().find_map(wrong) {
@@ -211,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_option_of_every_tool_says_what_it_is_for() {
+    fn every_tool_option_has_help_text() {
         let mut without = Vec::new();
         for name in names() {
             let help = help_text(name);

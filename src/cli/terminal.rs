@@ -1,5 +1,5 @@
-//! What a terminal needs and a pipe must not get: lines broken where they are too long for it, and a page painted over the
-//! one before.
+//! Terminal-only output handling: line wrapping and redrawing the screen in place. Not used for
+//! pipes.
 
 pub(crate) mod keyboard;
 
@@ -9,10 +9,10 @@ use rustix::fd::AsFd;
 
 use super::out::visible;
 
-/// Columns and rows where the terminal does not say how many it has.
+/// Default columns and rows if the terminal does not report its size.
 const SIZE: (usize, usize) = (80, 24);
 
-/// Nobody reads narrower columns than these.
+/// Minimum wrapping width.
 const NARROWEST: usize = 40;
 
 /// Columns of standard output, if it is a terminal.
@@ -20,7 +20,7 @@ pub(crate) fn columns() -> Option<usize> {
     stdout().is_terminal().then(|| size(stdout()).0)
 }
 
-/// Columns and rows.
+/// Returns the terminal's columns and rows.
 pub(crate) fn size(of: impl AsFd) -> (usize, usize) {
     let size = rustix::termios::tcgetwinsize(of).ok();
     let or = |given: Option<u16>, known: usize| {
@@ -33,7 +33,7 @@ pub(crate) fn size(of: impl AsFd) -> (usize, usize) {
     )
 }
 
-/// A line that does not reach the last column: behind it, some terminals begin a new one.
+/// Truncates a line before the last column, where some terminals wrap.
 pub(crate) fn cut(line: &str, columns: usize) -> String {
     let room = columns.saturating_sub(1);
     if line.chars().count() <= room {
@@ -43,7 +43,7 @@ pub(crate) fn cut(line: &str, columns: usize) -> String {
     format!("{kept}...")
 }
 
-/// Lines broken between words; what is broken off is further in than its line.
+/// Wraps lines between words, indenting the continuation lines.
 pub(crate) fn wrapped(text: &str, columns: usize) -> String {
     let columns = columns.max(NARROWEST);
     let mut out = String::with_capacity(text.len());
@@ -54,7 +54,7 @@ pub(crate) fn wrapped(text: &str, columns: usize) -> String {
     out
 }
 
-/// Columns that a text takes at most: a tab leads to the next of eight.
+/// Returns an upper bound of a text's display width, counting a tab as eight columns.
 fn length(text: &str) -> usize {
     text.chars().map(|c| if c == '\t' { 8 } else { 1 }).sum()
 }
@@ -85,8 +85,9 @@ fn wrap(out: &mut String, line: &str, columns: usize) {
     }
 }
 
-/// What paints a page over the one before, without flicker: home, then every line with its rest erased, then everything
-/// below. What does not fit is counted, so that the top stays in sight. For [`super::out::Out::paint`].
+/// Returns the sequence that redraws the screen without flicker: cursor home, each line with its
+/// remainder erased, then erase below. Lines that do not fit are counted, so the top stays visible.
+/// For [`super::out::Out::paint`].
 pub(crate) fn painted(text: &str) -> String {
     let (columns, rows) = size(stdout());
     let text = wrapped(&visible(text), columns);
@@ -114,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_ends_before_the_last_column() {
+    fn truncates_before_the_last_column() {
         assert_eq!(cut("short", 80), "short");
         assert_eq!(cut(&"x".repeat(79), 80), "x".repeat(79));
         let long = cut(&"ä".repeat(200), 80);
@@ -124,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn long_lines_are_broken_between_words_and_short_ones_stay() {
+    fn wraps_long_lines_between_words() {
         let text = "Troubles:\n  * vip: it failed on n1 and on n2, and then nowhere was left\n";
         let expected =
             "Troubles:\n  * vip: it failed on n1 and on n2, and\n      then nowhere was left\n";

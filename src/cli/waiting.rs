@@ -1,5 +1,5 @@
-//! A person waits: what is still to be done is on one line of the terminal, written over again and again, and Ctrl-C ends
-//! the waiting and nothing else. What was written before stays written, and who made a change for a while takes it back.
+//! Interactive waiting: progress is shown on one terminal line that is redrawn, and Ctrl-C only
+//! stops the wait. Committed changes stay committed, and temporary changes are reverted.
 
 use std::{
     io::{IsTerminal, Write, stderr},
@@ -16,22 +16,22 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::{failure::Failure, out::visible, terminal};
 use crate::{clock::Mono, terms::CrmExit};
 
-/// What a shell says of a program that was ended with Ctrl-C.
+/// The exit code of a process terminated by Ctrl-C.
 const INTERRUPTED: CrmExit = CrmExit(128 + 2);
 
-/// Ctrl-C is noticed within this time.
+/// Maximum delay before Ctrl-C is noticed.
 const STEP: Duration = Duration::from_millis(100);
 
-/// Somebody waits, until this goes.
+/// An active wait; it ends when this is dropped.
 pub(crate) struct Waiting {
     began: Mono,
     terminal: bool,
-    /// What is on the line.
+    /// The current progress line.
     shown: Option<String>,
 }
 
 impl Waiting {
-    /// From now on.
+    /// Starts waiting.
     pub(crate) fn begin() -> Self {
         ctrl_c::to(ctrl_c::Meaning::Enough);
         Self {
@@ -41,7 +41,7 @@ impl Waiting {
         }
     }
 
-    /// Say what is waited for, if anybody looks on.
+    /// Shows the progress line if standard error is a terminal.
     pub(crate) fn show(&mut self, what: &str) {
         if !self.terminal {
             return;
@@ -52,12 +52,12 @@ impl Waiting {
         if self.shown.as_ref() == Some(&line) {
             return;
         }
-        // Nobody is there to read it when standard error is gone.
+        // Nothing can be reported if standard error is closed.
         let _ = write!(stderr(), "\r{line}\x1b[K").and_then(|()| stderr().flush());
         self.shown = Some(line);
     }
 
-    /// Until the next look; Ctrl-C ends it.
+    /// Sleeps until the next poll. Fails on Ctrl-C.
     pub(crate) fn pause(&self, pause: Duration) -> Result<(), Failure> {
         let mut left = pause;
         loop {
@@ -84,11 +84,11 @@ impl Drop for Waiting {
     }
 }
 
-/// The line that somebody types as the answer to a question; none if it was Ctrl-C.
+/// Prompts for a line of input. Returns `None` on Ctrl-C.
 pub(crate) fn answer(out: &mut dyn Write, question: &str) -> std::io::Result<Option<String>> {
     use rustix::event::{PollFd, PollFlags, Timespec, poll};
     let (input, mut line) = (std::io::stdin(), String::new());
-    // Whoever sees the question may press Ctrl-C at once.
+    // Handle Ctrl-C before printing the prompt, since the user may press it immediately.
     let enough = input.is_terminal().then(Waiting::begin);
     write!(out, "{question} ")?;
     out.flush()?;
@@ -99,7 +99,7 @@ pub(crate) fn answer(out: &mut dyn Write, question: &str) -> std::io::Result<Opt
         };
         loop {
             if ctrl_c::was_pressed() {
-                // The cursor stands behind the question.
+                // End the prompt's line.
                 writeln!(stderr())?;
                 return Ok(None);
             }
@@ -115,12 +115,12 @@ pub(crate) fn answer(out: &mut dyn Write, question: &str) -> std::io::Result<Opt
     Ok(Some(line))
 }
 
-/// A change was made for a while only: until this goes it has to be taken back, and nothing ends the program before that
-/// but a person who insists.
+/// Marks a temporary change that must be reverted. While this exists, only repeated signals
+/// terminate the process.
 pub(crate) struct Borrowed;
 
 impl Borrowed {
-    /// From now on.
+    /// Starts deferring termination.
     pub(crate) fn begin() -> Self {
         ctrl_c::borrowed(true);
         Self
@@ -133,11 +133,11 @@ impl Drop for Borrowed {
     }
 }
 
-/// Another program has the terminal, and with it Ctrl-C, until this goes.
+/// While this exists, a child process owns the terminal and handles Ctrl-C.
 pub(crate) struct Elsewhere;
 
 impl Elsewhere {
-    /// From now on.
+    /// Starts ignoring Ctrl-C.
     pub(crate) fn begin() -> Self {
         ctrl_c::to(ctrl_c::Meaning::Nothing);
         Self
@@ -150,31 +150,31 @@ impl Drop for Elsewhere {
     }
 }
 
-/// What Ctrl-C means, and a terminal that is closed; nothing is known of either before somebody waits for the first time.
+/// Handling of Ctrl-C, termination and hangup signals. The handlers are installed on first use.
 mod ctrl_c {
     use super::{AtomicU8, OnceLock, Ordering, SignalKind, Write, mpsc, signal, stderr};
 
-    /// What it means.
+    /// The effect of Ctrl-C.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub(super) enum Meaning {
-        /// The program ends at once, as always.
+        /// Exit immediately; the default.
         End,
-        /// Whoever waits has waited enough; pressed once more, the program ends.
+        /// Stop waiting; a second Ctrl-C exits.
         Enough,
-        /// It is for somebody else.
+        /// Ignore it; a child process handles it.
         Nothing,
     }
 
     static MEANING: AtomicU8 = AtomicU8::new(Meaning::End as u8);
-    /// How often it was pressed since somebody began to wait, or to borrow.
+    /// Number of signals since the wait or temporary change began.
     static PRESSED: AtomicU8 = AtomicU8::new(0);
-    /// How many have something that they will bring back: a process that serves many may wait for several.
+    /// Number of temporary changes awaiting revert; a multi-user process may have several.
     static BORROWED: AtomicU8 = AtomicU8::new(0);
     static LISTENS: OnceLock<()> = OnceLock::new();
 
     pub(super) fn to(meaning: Meaning) {
         LISTENS.get_or_init(listen);
-        // Who borrowed something wants to know also what came between two waits.
+        // During a temporary change, keep the signals received between two waits.
         if BORROWED.load(Ordering::SeqCst) == 0 {
             PRESSED.store(0, Ordering::SeqCst);
         }
@@ -196,7 +196,8 @@ mod ctrl_c {
         PRESSED.load(Ordering::SeqCst) > 0
     }
 
-    /// Whoever started us in the background may have it ignored, and it stays so.
+    /// Whether the parent process set the signal to be ignored, as for background jobs. It then
+    /// stays ignored.
     fn is_ignored(kind: SignalKind) -> bool {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
@@ -214,7 +215,7 @@ mod ctrl_c {
         for kind in wanted.into_iter().filter(|kind| !is_ignored(*kind)) {
             let (ready, listening) = mpsc::channel();
             std::thread::spawn(move || listen_to(kind, ready));
-            // Also when the thread has ended already.
+            // Also returns if the thread has already exited.
             let _ = listening.recv();
         }
     }
@@ -223,13 +224,13 @@ mod ctrl_c {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_io()
             .build();
-        // Without it, Ctrl-C ends the program, as it always does.
+        // Without a runtime, Ctrl-C keeps its default effect.
         let Ok(runtime) = runtime else { return };
         runtime.block_on(async move {
             let Ok(mut pressed) = signal(kind) else {
                 return;
             };
-            // Whoever waits for this is there.
+            // The receiver is waiting for this message.
             let _ = ready.send(());
             while pressed.recv().await.is_some() {
                 let before = PRESSED.fetch_add(1, Ordering::SeqCst);
@@ -240,19 +241,19 @@ mod ctrl_c {
         });
     }
 
-    /// Whether the program ends with it, when there was so much before.
+    /// Whether this signal terminates the process, given the number of earlier ones.
     fn ends(kind: SignalKind, before: u8) -> bool {
         if BORROWED.load(Ordering::SeqCst) > 0 {
             if before == 1 {
                 let told = "\r\x1b[Ktaking back what was begun; once more, and it stays as it is\n";
-                // Nobody is there to read it when the terminal is gone.
+                // Nothing can be reported if the terminal is closed.
                 let _ = stderr().write_all(told.as_bytes());
             }
             return before >= 2;
         }
         let meaning = MEANING.load(Ordering::SeqCst);
         if meaning == Meaning::Nothing as u8 {
-            // The other program decides about its Ctrl-C, not about our end.
+            // The child handles Ctrl-C; other signals still terminate this process.
             return kind != SignalKind::interrupt();
         }
         meaning == Meaning::End as u8 || before >= 1

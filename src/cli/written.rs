@@ -1,4 +1,4 @@
-//! Files that people hand in, as text.
+//! Decodes user-supplied files as text.
 
 use crate::{
     cli::failure::Failure,
@@ -8,7 +8,7 @@ use crate::{
     },
 };
 
-/// What a file says, however it was saved.
+/// Decodes a file, detecting its encoding.
 pub(crate) fn read<'a>(name: &str, bytes: &'a [u8]) -> Result<Written<'a>, Failure> {
     encoding::read(bytes).map_err(|why| {
         let at = match &why {
@@ -19,7 +19,7 @@ pub(crate) fn read<'a>(name: &str, bytes: &'a [u8]) -> Result<Written<'a>, Failu
     })
 }
 
-/// The same, and what its owner should know about that.
+/// Like `read`, and also returns a warning if the encoding was guessed.
 pub(crate) fn text(name: &str, bytes: &[u8]) -> Result<(String, Option<String>), Failure> {
     let written = read(name, bytes)?;
     let guessed = written.guessed_from_line.map(|line| {

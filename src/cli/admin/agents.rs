@@ -1,4 +1,4 @@
-//! Agents on this machine: where they are, which there are, what they say of themselves.
+//! Locally installed agents: their locations, names and metadata.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,10 +14,10 @@ use crate::{
     terms::{AgentName, CrmExit},
 };
 
-/// The provider of our own agents.
+/// Provider name of the built-in agents.
 const OURS: &str = "systole";
 
-/// What kinds of agents there are.
+/// Supported agent standards.
 pub(crate) const STANDARDS: [&str; 5] = ["ocf", "lsb", "service", "systemd", "stonith"];
 
 /// Providers that have an OCF agent of this name.
@@ -33,8 +33,8 @@ pub(crate) fn alternatives(kind: &str) -> Result<BTreeSet<String>, Failure> {
     Ok(names)
 }
 
-/// Names that people write without a provider mean the one that has such an agent, and clients refuse where it is more than
-/// one. So ours are left out there if another package has one of the same name.
+/// Omits built-in agents whose name another provider also uses. Clients resolve a name without a
+/// provider to the one provider that has it, and reject ambiguous names.
 pub(crate) fn without_doubles(provider: &str, mut names: BTreeSet<String>) -> BTreeSet<String> {
     if provider == OURS {
         let mut others = ocf_providers();
@@ -45,7 +45,7 @@ pub(crate) fn without_doubles(provider: &str, mut names: BTreeSet<String>) -> BT
     names
 }
 
-/// The same of the providers of one agent.
+/// Omits the built-in provider if another provider has the same agent.
 pub(crate) fn without_ours(mut providers: BTreeSet<String>) -> BTreeSet<String> {
     if providers.len() > 1 {
         providers.remove(OURS);
@@ -53,7 +53,7 @@ pub(crate) fn without_ours(mut providers: BTreeSet<String>) -> BTreeSet<String> 
     providers
 }
 
-/// Agents of a standard, or of one provider of it.
+/// Lists the agents of a standard, optionally limited to one provider.
 pub(crate) fn of(standard: &str, provider: Option<&str>) -> Result<BTreeSet<String>, Failure> {
     let names = match (standard, provider) {
         ("ocf", Some(provider)) => ocf_agents(provider),
@@ -82,13 +82,14 @@ pub(crate) fn of(standard: &str, provider: Option<&str>) -> Result<BTreeSet<Stri
     Ok(names)
 }
 
-/// What an agent says of itself, as it wrote it.
+/// Returns an agent's raw metadata.
 pub(crate) fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
     let name: AgentName = agent.parse().map_err(|_| {
         Failure::new(CrmExit::NO_SUCH, format!("'{agent}' is no agent"))
             .cure("write CLASS[:PROVIDER]:TYPE")
     })?;
-    // Fence agents lie beside all of the system's programs, and those would do what they are for instead of answering.
+    // Fence agents share a directory with other system binaries, which would run normally instead
+    // of printing metadata.
     if name.is_fencing() && !name.kind.starts_with("fence_") {
         let why = format!("{agent} is no fence agent: their names begin with fence_");
         return Err(Failure::new(CrmExit::NO_SUCH, why).cure("crm ra list stonith"));
@@ -107,12 +108,13 @@ pub(crate) fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
     Ok((name, text))
 }
 
-/// Where agents are on this machine, as the daemon looks for them.
+/// Returns the local agent search paths, the same as the daemon uses.
 pub(crate) fn place() -> Place {
     let folder = |name: &str, default: &str| {
         PathBuf::from(std::env::var_os(name).unwrap_or_else(|| default.into()))
     };
-    // A daemon lays these out in its directory; clients start tools with an empty environment.
+    // The daemon installs these in its data directory; clients run the tools with an empty
+    // environment.
     let paths = crate::rpc::Paths::from_env();
     let data = &paths.data;
     let own = |name: &str, below: &str| {
@@ -134,7 +136,7 @@ pub(crate) fn place() -> Place {
     }
 }
 
-/// Fence agents, those of the system and ours.
+/// Lists installed and built-in fence agents.
 pub(crate) fn fence_agents() -> BTreeSet<String> {
     let place = place();
     let own = place.own_agents.join("fence");
@@ -145,7 +147,8 @@ pub(crate) fn fence_agents() -> BTreeSet<String> {
         .collect()
 }
 
-/// What a fence agent says of parameters: its exit status or why there is none, and its words.
+/// Validates parameters with a fence agent. Returns its exit status (or why there is none) and its
+/// output.
 pub(crate) fn validate_fence_agent(
     agent: &str,
     params: &BTreeMap<String, String>,
@@ -172,7 +175,7 @@ pub(crate) fn validate_fence_agent(
     Ok((result.map_err(|why| why.to_string()), said))
 }
 
-/// Folders with agents below: those of the system, and our own in either layout.
+/// Returns the OCF agent directories: the system's, and the built-in one in both layouts.
 fn ocf_folders() -> [std::path::PathBuf; 3] {
     let place = place();
     [
@@ -191,7 +194,7 @@ pub(crate) fn ocf_providers() -> BTreeSet<String> {
     {
         for entry in entry.flatten().filter(|entry| entry.path().is_dir()) {
             let name = entry.file_name().to_string_lossy().into_owned();
-            // Our folder of agents has neighbours that are no providers.
+            // Skip the entries of the built-in agent directory that are not providers.
             if !name.starts_with('.') && !matches!(name.as_str(), "ocf" | "fence" | "lib") {
                 names.insert(name);
             }
@@ -208,14 +211,14 @@ fn ocf_agents(provider: &str) -> BTreeSet<String> {
     let folders = folders.iter().map(|folder| folder.join(provider));
     let mut names: BTreeSet<String> = folders.flat_map(|folder| programs(&folder)).collect();
     if provider == OURS {
-        // They are in this program, laid out or not.
+        // Built-in agents are part of this binary, even if they are not installed on disk.
         names.extend(agents::OCF.iter().map(|(name, _)| (*name).to_owned()));
         names.extend(agents::NATIVE.iter().map(|name| (*name).to_owned()));
     }
     names
 }
 
-/// Names of what can be run in a folder.
+/// Lists the executables in a directory.
 fn programs(folder: &Path) -> BTreeSet<String> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     entries
@@ -228,7 +231,7 @@ fn programs(folder: &Path) -> BTreeSet<String> {
         .collect()
 }
 
-/// Services that systemd knows, as far as their files say.
+/// Lists systemd services, based on their unit files.
 fn units() -> BTreeSet<String> {
     let folders = [
         "/etc/systemd/system",

@@ -1,8 +1,8 @@
-//! Where an attribute lives: with a node, until it leaves or for good; among the options of the cluster; with the
-//! defaults; with the tickets. Each place knows how its pairs are found, and which command changes one.
+//! Attribute locations: transient and permanent node attributes, cluster options, defaults and
+//! tickets. Each location can find its name/value pairs and build the command that changes one.
 //!
-//! A change is one merge or one removal of one pair, so that two writers of different attributes never collide, and
-//! `value++` counts from what is there when the command is applied. // rules/cluster §2.2
+//! A change merges or removes a single pair, so writers of different attributes never conflict, and
+//! `value++` increments the value present when the command is applied. // rules/cluster §2.2
 
 use crate::{
     cib::{
@@ -21,10 +21,10 @@ use crate::{
     xml::{Element, id_of},
 };
 
-/// A place, with the set that is meant if the asker named one.
+/// An attribute location, with the attribute set if the caller named one.
 pub(crate) struct Place {
     section: &'static str,
-    /// Name and id of the node, where attributes belong to one.
+    /// Node name and id, for node attributes.
     node: Option<(String, String)>,
     set: Set,
     named: Option<String>,
@@ -32,7 +32,7 @@ pub(crate) struct Place {
     new_remote: bool,
 }
 
-/// An attribute in a place.
+/// An attribute found in a location.
 pub(crate) struct Found {
     pub(crate) set: String,
     pub(crate) id: String,
@@ -41,7 +41,7 @@ pub(crate) struct Found {
 }
 
 impl Place {
-    /// By the word for its section.
+    /// Creates a location from a section name.
     pub(crate) fn new(
         section: &str,
         node: Option<(String, String)>,
@@ -72,27 +72,27 @@ impl Place {
         })
     }
 
-    /// The same; an entry that has to be made for the node is that of a remote one.
+    /// Sets whether a node entry that has to be created is that of a remote node.
     pub(crate) fn of_new_remote(self, new_remote: bool) -> Place {
         Place { new_remote, ..self }
     }
 
-    /// The word for its section.
+    /// Returns the section name.
     pub(crate) fn section(&self) -> &str {
         self.section
     }
 
-    /// Whether what is here belongs to a node.
+    /// Whether this location holds node attributes.
     pub(crate) fn of_a_node(&self) -> bool {
         self.node.is_some()
     }
 
-    /// The set that the asker named.
+    /// Returns the attribute set that the caller named.
     pub(crate) fn named_set(&self) -> Option<&str> {
         self.named.as_deref()
     }
 
-    /// Every attribute here, in the order of the document.
+    /// Returns all attributes in this location, in document order.
     pub(crate) fn find(&self, root: &Element) -> Vec<Found> {
         let sets: Vec<&Element> = match (self.section, &self.node) {
             ("status", Some((_, id))) => root
@@ -130,7 +130,7 @@ impl Place {
             .collect()
     }
 
-    /// An attribute that is not there yet, with the ids that Pacemaker's tools give.
+    /// Builds a new attribute with the ids that Pacemaker's tools generate.
     pub(crate) fn fresh(&self, name: &str, id: Option<&str>) -> Result<Found, Failure> {
         let own = match (self.section, &self.node) {
             ("status", Some((_, id))) => format!("status-{id}"),
@@ -158,7 +158,7 @@ impl Place {
         })
     }
 
-    /// The command that gives it this value.
+    /// Builds the command that sets the attribute to `value`.
     pub(crate) fn update(&self, pair: &Found, value: &str) -> Command {
         let tag = match self.section {
             "crm_config" => "cluster_property_set",
@@ -182,7 +182,7 @@ impl Place {
                 ("status", state)
             }
             ("nodes", Some((uname, id))) => {
-                // Without the kind it would be taken for a member.
+                // Without a type, the entry would be treated as a cluster member.
                 let remote = self.new_remote.then_some("remote");
                 let node = Element::new("node")
                     .with("id", id)
@@ -203,7 +203,7 @@ impl Place {
         command
     }
 
-    /// The command that removes it.
+    /// Builds the command that deletes the attribute.
     pub(crate) fn delete(&self, pair: &Found) -> Command {
         let section = match self.section {
             "tickets" => "status",
@@ -218,7 +218,8 @@ impl Place {
     }
 }
 
-/// More than one attribute has the name: all of them, line by line. Nothing where it is clear which one is meant.
+/// Returns output lines listing all matches of an ambiguous attribute name; empty if it is
+/// unambiguous.
 pub(crate) fn doubles(name: &str, found: &[Found]) -> Vec<String> {
     if found.len() < 2 {
         return Vec::new();
@@ -229,7 +230,7 @@ pub(crate) fn doubles(name: &str, found: &[Found]) -> Vec<String> {
     std::iter::once(head).chain(pairs).collect()
 }
 
-/// The one that a name means. Several are refused, for nobody knows which one is meant.
+/// Returns the only match, if any. Fails if the name is ambiguous.
 pub(crate) fn single<'a>(name: &str, found: &'a [Found]) -> Result<Option<&'a Found>, Failure> {
     if found.len() < 2 {
         return Ok(found.first());
@@ -240,7 +241,7 @@ pub(crate) fn single<'a>(name: &str, found: &'a [Found]) -> Result<Option<&'a Fo
     )
 }
 
-/// Give the attribute of a name this value, whether it is there (`found`) or not.
+/// Sets an attribute, updating the existing one (`found`) or creating it.
 pub(crate) fn set(
     access: &mut dyn Access,
     place: &Place,
@@ -256,7 +257,7 @@ pub(crate) fn set(
     access.write(command).map(|_| ())
 }
 
-/// Name and id of a node.
+/// Returns the name and id of a node.
 pub(crate) fn known(root: &Element, name: &str) -> Result<(String, String), Failure> {
     if object::node(root, name).is_none() && is_remote(root, name) {
         return Ok((name.to_owned(), name.to_owned()));
@@ -274,7 +275,8 @@ pub(crate) fn known(root: &Element, name: &str) -> Result<(String, String), Fail
     ))
 }
 
-/// Remote and guest nodes have an entry of their own only once an attribute is set for good. // rules/input §14.1
+/// Whether `name` is a remote or guest node. These have a node entry only once a permanent
+/// attribute is set. // rules/input §14.1
 pub(crate) fn is_remote(root: &Element, name: &str) -> bool {
     let configured = root.descend(&["configuration", "resources"]).into_iter();
     let connection = |e: &Element| match e.tag() {
@@ -289,7 +291,8 @@ pub(crate) fn is_remote(root: &Element, name: &str) -> bool {
     configured.flat_map(Element::descendants).any(connection) || state().is_some()
 }
 
-/// Set or remove a transient attribute by one merge, so that two writers of different attributes never collide.
+/// Sets or removes a transient attribute with a single merge, so writers of different attributes
+/// never conflict.
 pub(crate) fn transient(
     access: &mut dyn Access,
     uname: &str,
@@ -309,7 +312,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_entry_made_for_a_remote_node_says_that_it_is_one() {
+    fn only_new_remote_node_entry_has_type_remote() {
         let kind = |name: &str, id: &str, new_remote| {
             let node = Some((name.to_owned(), id.to_owned()));
             let place = Place::new("nodes", node, Set::Params, None).expect("a section");

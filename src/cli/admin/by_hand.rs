@@ -1,4 +1,4 @@
-//! The agent of a resource run here and now, past the cluster.
+//! Runs a resource agent directly on the local node, bypassing the cluster.
 
 use std::time::Duration;
 
@@ -18,25 +18,25 @@ use super::{
 
 const PATIENCE_MS: u64 = 20_000;
 
-/// What an agent is called for.
+/// The agent action to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Task {
-    /// To say whether its parameters can be right.
+    /// Validate the parameters.
     Validate,
-    /// To look whether it runs.
+    /// Check whether the resource is running.
     Check,
-    /// To start it.
+    /// Start the resource.
     Start,
-    /// To stop it.
+    /// Stop the resource.
     Stop,
-    /// To promote it.
+    /// Promote the resource.
     Promote,
-    /// To demote it.
+    /// Demote the resource.
     Demote,
 }
 
 impl Task {
-    /// What Pacemaker's tools call it, also in what they print.
+    /// Returns the name that Pacemaker's tools use in options and output.
     pub(crate) fn word(self) -> &'static str {
         match self {
             Task::Validate => "validate",
@@ -48,7 +48,7 @@ impl Task {
         }
     }
 
-    /// What the agent is told.
+    /// Returns the action name passed to the agent.
     fn action(self) -> &'static str {
         match self {
             Task::Validate => "validate-all",
@@ -61,29 +61,29 @@ impl Task {
     }
 }
 
-/// What is run, and on behalf of what.
+/// The agent to run, with its resource and parameters.
 pub(crate) struct Subject {
     /// The agent.
     pub(crate) agent: AgentName,
-    /// The resource, if it is for one.
+    /// The resource id, if any.
     pub(crate) rsc: Option<String>,
     params: Vec<(String, String)>,
 }
 
-/// What came of it.
+/// The result of an agent run.
 pub(crate) struct Ran {
-    /// What was run.
+    /// The agent that was run.
     pub(crate) subject: Subject,
-    /// What for.
+    /// The action that was run.
     pub(crate) task: Task,
-    /// How it ended.
+    /// The exit status.
     pub(crate) outcome: executor::Outcome,
-    /// What it printed.
+    /// The agent's output.
     pub(crate) heard: executor::Heard,
 }
 
 impl Ran {
-    /// An agent's own exit code is that of whoever called it by hand.
+    /// Passes the agent's exit code on as the command's exit code.
     pub(crate) fn result(&self) -> Result<(), Failure> {
         match self.outcome.rc {
             OcfExit::OK => Ok(()),
@@ -92,7 +92,7 @@ impl Ran {
     }
 }
 
-/// Run it, and wait for its end.
+/// Runs the agent and waits for it to exit.
 pub(crate) fn run(subject: Subject, task: Task, timeout_ms: Option<u64>) -> Result<Ran, Failure> {
     let timeout_ms = timeout_ms.unwrap_or(PATIENCE_MS);
     let call = Invocation {
@@ -116,7 +116,7 @@ pub(crate) fn run(subject: Subject, task: Task, timeout_ms: Option<u64>) -> Resu
                 false => executor::shell::run_and_hear(&place, call, None, None, stop).await,
             }
         };
-        // The agent's own timeout comes first; this is for an agent that nothing can end.
+        // The agent's own timeout fires first; this one covers an agent that cannot be killed.
         tokio::time::timeout(limit + Duration::from_secs(5), run).await
     });
     let (outcome, heard) = outcome.map_err(|_| {
@@ -134,7 +134,8 @@ pub(crate) fn run(subject: Subject, task: Task, timeout_ms: Option<u64>) -> Resu
 }
 
 impl Subject {
-    /// Of a resource, with its parameters. One that may run here already is not started without `force`.
+    /// Uses a resource's agent and parameters. A resource that may already be running locally is
+    /// not started without `force`.
     pub(crate) fn resource(
         access: &mut dyn Access,
         id: &str,
@@ -212,20 +213,20 @@ impl Subject {
         })
     }
 
-    /// A parameter in place of the configured one.
+    /// Overrides a configured parameter.
     pub(crate) fn set(&mut self, name: &str, value: &str) {
         self.params.retain(|(known, _)| known != name);
         self.params.push((name.to_owned(), value.to_owned()));
     }
 
-    /// How thoroughly the agent looks.
+    /// Sets the monitor depth (`OCF_CHECK_LEVEL`).
     pub(crate) fn check_level(&mut self, level: &str) {
         let level = ("OCF_CHECK_LEVEL".to_owned(), level.to_owned());
         self.params.push(level);
     }
 }
 
-/// An instance that runs here already would be started twice.
+/// Fails if a clone instance is already running locally, since it would be started twice.
 fn refuse_clone(access: &mut dyn Access, facts: &Facts, id: &str) -> Result<(), Failure> {
     let cloned =
         find(facts, id).is_some_and(|rsc| facts.rscs[facts.top_of(rsc)].clone_facts().is_some());
@@ -243,7 +244,7 @@ fn refuse_clone(access: &mut dyn Access, facts: &Facts, id: &str) -> Result<(), 
     Ok(())
 }
 
-/// `NAME=VALUE`, in place of what is configured.
+/// Parses a `NAME=VALUE` parameter override.
 pub(crate) fn parameter(text: &str) -> Result<(String, String), Failure> {
     text.split_once('=')
         .map(|(name, value)| (name.to_owned(), value.to_owned()))

@@ -1,4 +1,4 @@
-//! Changes of the configuration that every node remembers: who made them, and about what.
+//! The configuration history stored on every node: the author and affected objects of each change.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(crate) use crate::raft::HistoryEntry;
 
 use super::configuration::Session;
 
-/// What is remembered. Nodes are called by their names, which no number is.
+/// Fetches history entries, replacing node ids with node names.
 pub(crate) fn entries(
     access: &mut dyn Access,
     request: AdminRequest,
@@ -46,7 +46,7 @@ pub(crate) fn entries(
     Ok(entries)
 }
 
-/// The change with this number.
+/// Fetches the change with this number.
 pub(crate) fn entry(access: &mut dyn Access, number: u64) -> Result<HistoryEntry, Failure> {
     let mut found = entries(access, AdminRequest::Show { number })?;
     found.pop().ok_or_else(|| {
@@ -57,7 +57,7 @@ pub(crate) fn entry(access: &mut dyn Access, number: u64) -> Result<HistoryEntry
     })
 }
 
-/// The configuration after a change.
+/// Returns the configuration after a change.
 pub(crate) fn configuration(entry: &HistoryEntry) -> Result<Element, Failure> {
     let number = entry.number;
     let Some(text) = &entry.configuration else {
@@ -73,7 +73,8 @@ pub(crate) fn configuration(entry: &HistoryEntry) -> Result<Element, Failure> {
         .map_err(|error| Failure::new(CrmExit::PROTOCOL, format!("change {number}: {error}")))
 }
 
-/// Nodes come and go with the machines, not with the configuration: their attributes return, they themselves do not.
+/// Gives an earlier configuration the current node list. Membership is not configuration: node
+/// attributes are restored, but nodes are not.
 pub(crate) fn with_nodes_of(mut then: Element, now: &Element) -> Element {
     let old = then.child("nodes").cloned();
     let mut nodes = now
@@ -92,8 +93,8 @@ pub(crate) fn with_nodes_of(mut then: Element, now: &Element) -> Element {
     then
 }
 
-/// What an earlier configuration said takes the place of today's, with the nodes of today and, apart from the keys in
-/// `reverted`, today's agent state.
+/// Replaces the session's configuration with an earlier one, keeping the current nodes and the
+/// current agent state, except for the keys in `reverted`.
 pub(crate) fn recall(session: &mut Session, then: Element, reverted: &BTreeSet<String>) {
     let now = session.document.configuration().clone();
     let mut whole = session.base.root().clone();
@@ -104,7 +105,7 @@ pub(crate) fn recall(session: &mut Session, then: Element, reverted: &BTreeSet<S
     session.document = Document::new(then);
 }
 
-/// The user with the id that the kernel knew.
+/// Formats the author of a change, with the uid reported by the kernel.
 pub(crate) fn author(entry: &HistoryEntry) -> String {
     match (entry.user.as_str(), entry.uid) {
         ("", None) => "the cluster".to_owned(),
@@ -114,25 +115,25 @@ pub(crate) fn author(entry: &HistoryEntry) -> String {
     }
 }
 
-/// A constraint that move or ban made, and who made it, as far as the history of the configuration knows.
+/// A constraint created by move or ban, with its author if the configuration history has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wish {
     /// The constraint.
     pub what: Move,
-    /// Who made it.
+    /// The user who created it.
     pub by: Option<String>,
-    /// When, in seconds since 1970.
+    /// Creation time, in seconds since the Unix epoch.
     pub since_s: Option<i64>,
 }
 
-/// What move and ban asked for, with who did and when; offline that is not known.
+/// Returns the move and ban constraints with their author and time, which are unknown offline.
 pub(crate) fn wishes(access: &mut dyn Access, cib: &Cib) -> Vec<Wish> {
     let moves = Move::all(cib.root(), clock::wall_s());
     let ids: Vec<String> = moves.iter().map(|it| it.id.clone()).collect();
     let entries = if ids.is_empty() || !access.live() {
         Vec::new()
     } else {
-        // Who may not read the history sees the rest.
+        // A user who cannot read the history still sees the constraints.
         match access.ask(AdminRequest::About { ids }) {
             Ok(AdminAnswer::History(entries)) => entries,
             _ => Vec::new(),
@@ -157,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_stay_as_they_are_but_get_their_attributes_back() {
+    fn restore_keeps_current_nodes_and_restores_their_attributes() {
         let then = read(
             "<configuration><nodes><node id='1' uname='a'><x/></node><node id='2' uname='b'/></nodes><tags/></configuration>",
         );

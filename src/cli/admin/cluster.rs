@@ -1,4 +1,4 @@
-//! The cluster as a whole: who leads, whether there is a majority, what nodes say of themselves.
+//! Cluster-wide queries: the DC, quorum and node reports.
 
 use crate::{
     cib::Cib,
@@ -10,7 +10,7 @@ use crate::{
     rpc::{AdminAnswer, AdminRequest, CheckupRequest, ClusterStatus, NodeReport},
 };
 
-/// What the daemon knows of the cluster.
+/// Fetches the cluster status from the daemon.
 pub(crate) fn cluster_status(access: &mut dyn Access) -> Result<ClusterStatus, Failure> {
     match access.ask(AdminRequest::Status)? {
         AdminAnswer::Status(status) => Ok(*status),
@@ -18,7 +18,7 @@ pub(crate) fn cluster_status(access: &mut dyn Access) -> Result<ClusterStatus, F
     }
 }
 
-/// What each node says of itself.
+/// Fetches a report from each node.
 pub(crate) fn reports(
     access: &mut dyn Access,
     request: CheckupRequest,
@@ -26,7 +26,7 @@ pub(crate) fn reports(
     question(access, request)
 }
 
-/// Name and id of the designated coordinator.
+/// Returns the name and id of the DC.
 pub(crate) fn coordinator(
     cib: &Cib,
     facts: &Facts,
@@ -44,7 +44,7 @@ pub(crate) fn coordinator(
     Some((node.name.to_string(), id.to_owned()))
 }
 
-/// Whether there is a majority.
+/// Whether the cluster has quorum.
 pub(crate) fn quorate(cib: &Cib, cluster: Option<&ClusterStatus>) -> bool {
     cluster.map_or_else(
         || crate::terms::text::is_true(cib.root().get("have-quorum")),

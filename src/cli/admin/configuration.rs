@@ -1,4 +1,4 @@
-//! The configuration as a document of objects: what is put into it and taken out of it.
+//! Editing the configuration as a document of objects: adding, replacing and deleting them.
 
 use std::collections::BTreeMap;
 
@@ -16,14 +16,14 @@ use super::agents;
 /// A configuration being edited.
 #[derive(Debug)]
 pub struct Session {
-    /// The CIB it began with.
+    /// The CIB at the start of the session.
     pub base: Cib,
-    /// Its configuration with changes.
+    /// The configuration with the pending changes.
     pub document: Document,
 }
 
 impl Session {
-    /// Of a CIB.
+    /// Starts a session from a CIB.
     pub fn new(base: Cib) -> Self {
         let configuration = base
             .configuration()
@@ -35,14 +35,14 @@ impl Session {
         }
     }
 
-    /// The whole CIB with the changes.
+    /// Returns the complete CIB with the pending changes.
     pub fn changed(&self) -> Element {
         let mut root = self.base.root().clone();
         *root.child_or_new("configuration") = self.document.configuration().clone();
         root
     }
 
-    /// Change the whole CIB as a tree; of that, the configuration counts.
+    /// Edits the complete CIB as a tree; only changes to the configuration section are kept.
     pub(crate) fn edit(
         &mut self,
         work: impl FnOnce(&mut Element) -> Result<(), Failure>,
@@ -55,13 +55,14 @@ impl Session {
         Ok(())
     }
 
-    /// Whether anything is not yet committed.
+    /// Whether there are uncommitted changes.
     pub fn is_changed(&self) -> bool {
         self.base.configuration() != Some(self.document.configuration())
     }
 }
 
-/// Objects as somebody wrote them, with parameters by the names that their agents know: people write `cidr-netmask`, too.
+/// Parses statements and normalizes parameter names to the agent's spelling, since users also write
+/// `cidr-netmask`.
 pub(crate) fn statements(source: &str) -> Result<Vec<Object>, SyntaxError> {
     let mut objects = parse_all(source)?;
     let mut known = BTreeMap::new();
@@ -78,7 +79,7 @@ pub(crate) fn statements(source: &str) -> Result<Vec<Object>, SyntaxError> {
                 continue;
             };
             let name = dashed.replace('-', "_");
-            // The fencer's own parameters are known without the agent.
+            // Fencer parameters are recognized without agent metadata.
             if name.starts_with("pcmk_") || is_known(&mut known, &agent, &name, dashed) {
                 pair.set("name", &name);
             }
@@ -87,7 +88,7 @@ pub(crate) fn statements(source: &str) -> Result<Vec<Object>, SyntaxError> {
     Ok(objects)
 }
 
-/// Whether an agent has a parameter of this name and none of the other.
+/// Whether an agent has a parameter `name` and no parameter `other`.
 fn is_known(
     asked: &mut BTreeMap<String, Vec<String>>,
     agent: &AgentName,
@@ -104,7 +105,7 @@ fn is_known(
     known.iter().any(|it| it == name) && !known.iter().any(|it| it == other)
 }
 
-/// Read statements and put them in; either all or none.
+/// Parses statements and adds them to the document atomically.
 pub(crate) fn put(document: &mut Document, source: &str, mode: Mode) -> Result<(), Failure> {
     let wrong = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
     let objects = statements(source).map_err(wrong)?;
@@ -121,8 +122,8 @@ pub(crate) fn put(document: &mut Document, source: &str, mode: Mode) -> Result<(
     Ok(())
 }
 
-/// What somebody made of the text of these objects (without any, of all) takes its place: what is not in it any more is gone.
-/// Returns what went beside that.
+/// Replaces the objects in `ids` (all objects if empty) with the edited text; objects missing from
+/// the text are deleted. Returns the dependent objects that were also removed.
 pub(crate) fn rewrite(
     document: &mut Document,
     ids: &[String],
@@ -144,13 +145,14 @@ pub(crate) fn rewrite(
     Ok(beside)
 }
 
-/// Delete objects in whatever order they can go: a template after who uses it. Returns what went beside them.
+/// Deletes objects in dependency order, e.g. a template after its users. Returns the dependent
+/// objects that were also removed.
 fn delete_all(document: &mut Document, mut ids: Vec<String>) -> Result<Vec<String>, Failure> {
     let mut beside = Vec::new();
     while !ids.is_empty() {
         let (before, mut refused) = (ids.len(), None);
         ids.retain(|id| {
-            // Some are gone with others.
+            // Already deleted together with another object.
             if document.find(id).is_none() {
                 return false;
             }
@@ -167,7 +169,7 @@ fn delete_all(document: &mut Document, mut ids: Vec<String>) -> Result<Vec<Strin
     Ok(beside)
 }
 
-/// Change it at once, whatever speaks against that; whether it changed anything.
+/// Applies an edit immediately, without safety checks. Returns whether anything changed.
 pub(crate) fn edit(
     access: &mut dyn Access,
     work: impl FnOnce(&mut Document) -> Result<(), Failure>,
@@ -175,7 +177,7 @@ pub(crate) fn edit(
     let mut session = Session::new(access.cib()?);
     work(&mut session.document)?;
     let new = session.changed();
-    // `ms` makes what today's schema calls a promotable clone.
+    // `ms` creates what the current schema calls a promotable clone.
     let new = upgrade::todays_words(&new).unwrap_or(new);
     access.apply_patch(session.base.root(), &new)
 }

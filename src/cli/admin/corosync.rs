@@ -1,12 +1,13 @@
-//! Resources that talk to Corosync, which is not here: the distributed lock manager, and what is built on it.
+//! Detects resources that require Corosync, which Systole does not provide: the distributed lock
+//! manager and its users.
 
 use crate::xml::Element;
 
-/// What does all of it instead.
+/// The suggested alternative.
 pub(crate) const INSTEAD: &str = "let one machine have the disk and export it to the others (cib-examples/nfs-drbd.crm), or leave this cluster to \
      Pacemaker";
 
-/// Why such a resource can never start here; nothing if it does not need Corosync.
+/// Returns why the resource can never start, or `None` if it does not need Corosync.
 pub(crate) fn needed(primitive: &Element) -> Option<&'static str> {
     let part = |name: &str| primitive.get(name).unwrap_or_default();
     let ocf = part("class") == "ocf";
@@ -22,7 +23,7 @@ pub(crate) fn needed(primitive: &Element) -> Option<&'static str> {
     )
 }
 
-/// GFS2 that one machine alone mounts needs no locks of others.
+/// Whether this is a clustered GFS2 mount. A single-node mount needs no distributed locks.
 fn is_gfs2(primitive: &Element) -> bool {
     let sets = primitive.children_named("instance_attributes");
     let pairs = sets.flat_map(Element::children);

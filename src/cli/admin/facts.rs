@@ -1,4 +1,5 @@
-//! What is true now, as the policy sees it, and what the names mean that people give.
+//! The current cluster state as the policy engine sees it, and lookup of resources and nodes by
+//! name.
 
 use crate::{
     cib::Cib,
@@ -11,7 +12,7 @@ use crate::{
     terms::{CrmExit, OcfExit, Role},
 };
 
-/// What is true now, as the policy sees it.
+/// Returns the current cluster state as the policy engine sees it.
 pub(crate) fn facts_of(cib: &Cib) -> Facts {
     facts::read(cib.root(), &clock::input_at(clock::wall_s()))
 }
@@ -30,7 +31,8 @@ pub(crate) fn running_on(facts: &Facts, id: &str) -> Option<String> {
     None
 }
 
-/// The resource of this id: any, an instance by its number, or the first instance of what is cloned.
+/// Finds a resource by id. Accepts a numbered instance; the id of a cloned resource gives its first
+/// instance.
 pub(crate) fn find(facts: &Facts, id: &str) -> Option<RscIdx> {
     facts.rsc_by_id(id).or_else(|| {
         let mut all = facts.top.iter().flat_map(|top| facts.descend(*top));
@@ -38,7 +40,7 @@ pub(crate) fn find(facts: &Facts, id: &str) -> Option<RscIdx> {
     })
 }
 
-/// The same; it is a failure that there is none.
+/// Like `find`, but fails if the resource does not exist.
 pub(crate) fn found(facts: &Facts, cib: &Cib, id: &str) -> Result<RscIdx, Failure> {
     find(facts, id).ok_or_else(|| {
         let failure = no_resource(cib.root(), id);
@@ -49,7 +51,7 @@ pub(crate) fn found(facts: &Facts, cib: &Cib, id: &str) -> Result<RscIdx, Failur
     })
 }
 
-/// The node of this name, in capitals or not.
+/// Finds a node by name, ignoring case.
 pub(crate) fn known_node(facts: &Facts, name: &str) -> Result<crate::policy::NodeIdx, Failure> {
     let mut order = facts.node_order.iter().copied();
     order
@@ -60,7 +62,7 @@ pub(crate) fn known_node(facts: &Facts, name: &str) -> Result<crate::policy::Nod
         })
 }
 
-/// Instances come and go, so what is configured is configured for all of them.
+/// Rejects a clone instance id: instances are dynamic, so configuration applies to all of them.
 pub(crate) fn no_instance(facts: &Facts, rsc: RscIdx, id: &str) -> Result<(), Failure> {
     let it = &facts.rscs[rsc];
     let in_clone = facts.rscs[facts.top_of(rsc)].clone_facts().is_some();
@@ -74,15 +76,17 @@ pub(crate) fn no_instance(facts: &Facts, rsc: RscIdx, id: &str) -> Result<(), Fa
     Ok(())
 }
 
-/// Where a resource runs, and whether it is promoted there. The name that a clone's instances share means all of them.
+/// Returns the nodes where a resource runs and whether it is promoted on each. The base name of a
+/// clone's instances matches all of them.
 ///
-/// Quirk: the last instance is told first.
+/// Quirk: the last instance is listed first.
 pub(crate) fn places(facts: &Facts, id: &str) -> Vec<(NodeIdx, bool)> {
     let Some(rsc) = find(facts, id) else {
         return Vec::new();
     };
     let it = &facts.rscs[rsc];
-    // A group in a clone has its number in its own id, and its configured one means all of them.
+    // A cloned group has the instance number in its own id; its configured id matches all
+    // instances.
     let shared = it.id != id && it.xml_id == id && goes_by(facts, rsc, id);
     let instances = if shared || it.clone_facts().is_some() {
         let clone = if shared { facts.top_of(rsc) } else { rsc };
@@ -108,7 +112,7 @@ pub(crate) fn places(facts: &Facts, id: &str) -> Vec<(NodeIdx, bool)> {
     out
 }
 
-/// Nodes where a resource is active, or any part of it.
+/// Returns the nodes where a resource or any of its children is active.
 pub(crate) fn nodes_of(facts: &Facts, rsc: RscIdx) -> Vec<NodeIdx> {
     let mut out = Vec::new();
     for leaf in leaves(facts, rsc) {
@@ -121,7 +125,8 @@ pub(crate) fn nodes_of(facts: &Facts, rsc: RscIdx) -> Vec<NodeIdx> {
     out
 }
 
-/// Containers, addresses and connections of a bundle come before what runs inside.
+/// Returns the primitives of a resource. A bundle's containers, addresses and connections come
+/// before the resources inside it.
 pub(crate) fn leaves(facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> {
     let Kind::Bundle(bundle) = &facts.rscs[rsc].kind else {
         return facts.leaves(rsc);
@@ -135,14 +140,15 @@ pub(crate) fn leaves(facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> {
     outside.chain(inside).collect()
 }
 
-/// The part of an instance that is configured by this id: itself, or a member of the group that it is.
+/// Finds the resource with this configured id in a clone instance: the instance itself or a member
+/// of its group.
 fn member_named(facts: &Facts, instance: RscIdx, id: &str) -> Option<RscIdx> {
     let mut all = facts.descend(instance).into_iter();
     all.find(|rsc| facts.rscs[*rsc].xml_id == id)
 }
 
-/// Whether the history calls an instance by this name. Histories of old have a number in it, and then the name
-/// means the first instance.
+/// Whether the operation history records an instance under this name. Old histories include the
+/// instance number, in which case the name matches the first instance.
 fn goes_by(facts: &Facts, rsc: RscIdx, id: &str) -> bool {
     let mut known = facts.history.iter().filter(|entry| entry.rsc == Some(rsc));
     known.all(|entry| entry.recorded.id() == id)

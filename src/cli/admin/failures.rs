@@ -1,4 +1,4 @@
-//! Failures of a resource that are counted on a node: how many there were, and that they are forgotten.
+//! Querying and clearing the fail counts of a resource on a node.
 
 use crate::{
     cli::{
@@ -11,18 +11,18 @@ use crate::{
 
 use super::{attribute, node::no_node, object, resource};
 
-/// Failures that are meant.
+/// Selects fail counts.
 pub(crate) struct Failures {
-    /// Of this resource.
+    /// The resource.
     pub(crate) rsc: String,
-    /// Of this operation with its interval, or of all together.
+    /// The operation and its interval; `None` selects all operations.
     pub(crate) operation: Option<(String, u64)>,
-    /// On this node.
+    /// The node.
     pub(crate) node: String,
 }
 
 impl Failures {
-    /// What is counted, as the attribute is called.
+    /// Returns the part of the attribute name that follows `fail-count-`.
     fn shown_name(&self) -> String {
         match &self.operation {
             Some((name, ms)) => format!("{}#{name}_{ms}", self.rsc),
@@ -45,7 +45,7 @@ impl Failures {
         }
     }
 
-    /// Names and values of the attributes that count, and the node's name and id.
+    /// Returns the node's id and the names and values of its transient attributes.
     fn found(&self, root: &Element) -> Result<(String, Vec<(String, String)>), Failure> {
         let (_, id) = attribute::known(root, &self.node).map_err(|_| no_node(root, &self.node))?;
         let sets: Vec<&Element> = root
@@ -61,7 +61,7 @@ impl Failures {
         Ok((id, pairs.collect()))
     }
 
-    /// How many there were, in the form in which Pacemaker's tools tell it.
+    /// Returns the total fail count in the format of Pacemaker's tools.
     pub(crate) fn told(&self, access: &mut dyn Access, quiet: bool) -> Result<String, Failure> {
         let root = access.cib()?.into_root();
         let (_, pairs) = self.found(&root)?;
@@ -78,7 +78,7 @@ impl Failures {
         })
     }
 
-    /// Forget them.
+    /// Clears the fail counts.
     pub(crate) fn forget(&self, access: &mut dyn Access) -> Result<(), Failure> {
         let root = access.cib()?.into_root();
         if object::resource(&root, &self.rsc).is_none() {
@@ -89,7 +89,7 @@ impl Failures {
         }
         let (id, pairs) = self.found(&root)?;
         let uname = self.node.clone();
-        // The history of what failed goes with the count, or the failure would be counted again.
+        // Clear the failure history together with the count, or the failure would be counted again.
         if self.operation.is_none() {
             resource::clean_up(access, Some(&self.rsc), Some(&uname), false)?;
         } else {
@@ -98,7 +98,7 @@ impl Failures {
                 Ok(())
             })?;
         }
-        // A count that somebody set goes, too, although nothing failed.
+        // Also clear a count that was set manually without any failure.
         let root = access.cib()?.into_root();
         let (_, left) = self.found(&root).unwrap_or((id.clone(), pairs));
         for (name, _) in left {
@@ -109,7 +109,8 @@ impl Failures {
         Ok(())
     }
 
-    /// The last failure in the history of the node with this id, if it is one of the operation that is meant.
+    /// Removes the last failure from the history of node `id` if it belongs to the selected
+    /// operation.
     fn forget_result(&self, root: &mut Element, id: &str) {
         let Some((name, ms)) = &self.operation else {
             return;
@@ -133,7 +134,7 @@ impl Failures {
         for entry in entries.filter(is_ours) {
             let failed = entry.children().find(|result| meant(result));
             if let Some(call) = failed.and_then(|result| result.get("call-id").map(str::to_owned)) {
-                // What was done last may be the very same, and stands there a second time.
+                // The most recent operation may be the same call, recorded a second time.
                 entry.retain_children(|result| result.get("call-id") != Some(&call));
             }
         }

@@ -1,5 +1,5 @@
-//! A fence device asked here and now: what `--force-*` comes to for one. It has no start and no stop of its
-//! own; a device works when its agent's `monitor` says so.
+//! Implements `--force-*` for a fence device by calling its agent directly. A device has no real
+//! start or stop; it works if its agent's `monitor` succeeds.
 
 use crate::{
     executor::{Invocation, Outcome, agent::Place},
@@ -7,12 +7,12 @@ use crate::{
     terms::{ExecStatus, OcfExit},
 };
 
-/// Run the device's agent for one action of a resource.
+/// Runs the fence agent for a resource action.
 pub(super) async fn run(place: &Place, call: &Invocation) -> Outcome {
     let action = match call.task.as_str() {
         "start" | "monitor" => "monitor",
         "validate-all" => "validate-all",
-        // It stays registered as long as it is configured.
+        // A device stays registered as long as it is configured.
         "stop" => return Outcome::done(OcfExit::OK.0),
         task => {
             let why = format!("a fence device has no action {task}");

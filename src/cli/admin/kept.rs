@@ -1,5 +1,5 @@
-//! Transitions that coordinators kept, whichever node it was then. Each keeps its own: the daemon asks the others for theirs. Without
-//! a daemon there are those of this node.
+//! Transitions archived by current and former DCs. Each node stores its own, and the daemon fetches
+//! the rest from its peers. Without a daemon, only local ones are available.
 
 use std::fmt;
 use std::path::Path;
@@ -17,23 +17,23 @@ use crate::{
     terms::CrmExit,
 };
 
-/// What an input may have, compressed.
+/// Maximum compressed size of a scheduler input, in bytes.
 const MOST: u64 = 256 << 20;
 
-/// One that is kept.
+/// An archived transition.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Kept {
-    /// When it was written.
+    /// When it was archived.
     pub(crate) kept_ms: i64,
-    /// Which one.
+    /// Its name.
     pub(crate) name: Name,
-    /// The node that was the coordinator; none for this one, if nobody says its name.
+    /// The node that was DC; `None` for the local node if its name is unknown.
     pub(crate) node: Option<String>,
-    /// It is here.
+    /// Whether it is stored on the local node.
     pub(crate) own: bool,
 }
 
-/// By this it is named in commands: those of other nodes have their node in front.
+/// Formats the name used in commands. Transitions of other nodes are prefixed with the node name.
 impl fmt::Display for Kept {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.node {
@@ -43,12 +43,12 @@ impl fmt::Display for Kept {
     }
 }
 
-/// A node whose transitions are not among them.
+/// A node whose transitions could not be listed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Missing {
-    /// Its name; none for all but this one.
+    /// The node name; `None` means all other nodes.
     pub(crate) node: Option<String>,
-    /// Why.
+    /// The reason.
     pub(crate) why: String,
 }
 
@@ -59,16 +59,16 @@ impl fmt::Display for Missing {
     }
 }
 
-/// What is kept.
+/// The archived transitions of all nodes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct All {
-    /// The newest last.
+    /// The transitions, newest last.
     pub(crate) found: Vec<Kept>,
-    /// Who said nothing.
+    /// Nodes that did not respond.
     pub(crate) missing: Vec<Missing>,
 }
 
-/// The newest of all nodes.
+/// Lists the `last` newest transitions across all nodes.
 pub(crate) fn list(access: &mut dyn Access, data: &Path, last: usize) -> Result<All, Failure> {
     let ask = InputsAsk::List { last: last as u64 };
     let told = access
@@ -141,7 +141,7 @@ fn here(data: &Path) -> Result<All, Failure> {
     })
 }
 
-/// What a decision was made on.
+/// Reads the scheduler input of a transition.
 pub(crate) fn read(access: &mut dyn Access, data: &Path, kept: &Kept) -> Result<Saved, Failure> {
     if kept.own
         && let Ok(saved) = saved::read(data, kept.name)
@@ -154,7 +154,7 @@ pub(crate) fn read(access: &mut dyn Access, data: &Path, kept: &Kept) -> Result<
     }
 }
 
-/// One of a node that is named.
+/// Fetches a scheduler input from the given node.
 pub(crate) fn fetch(access: &mut dyn Access, node: &str, name: Name) -> Result<Saved, Failure> {
     let mut packed = Vec::new();
     loop {

@@ -1,4 +1,4 @@
-//! What somebody wrote becomes part of the configuration, or all of it: statements or XML.
+//! Loads crm shell statements or XML, updating or replacing the configuration.
 
 use std::collections::BTreeSet;
 
@@ -17,17 +17,17 @@ use super::{
     safeguards,
 };
 
-/// What it is written in.
+/// The input format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Language {
-    /// That of the crm shell.
+    /// crm shell syntax.
     Crm,
     /// XML.
     Xml,
 }
 
 impl Language {
-    /// That of a text, if nobody says it.
+    /// Detects the format of a text.
     pub(crate) fn of(source: &str) -> Self {
         match source.trim_start().starts_with('<') {
             true => Self::Xml,
@@ -36,28 +36,28 @@ impl Language {
     }
 }
 
-/// What becomes of objects that the text does not name.
+/// What happens to objects that are not in the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum How {
-    /// They stay.
+    /// They are kept.
     Update,
-    /// They go, except nodes and the state that agents and fence handlers wrote.
+    /// They are deleted, except for nodes and the state written by agents and fence handlers.
     Replace,
 }
 
-/// A text that was handed in.
+/// An input text.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Text<'a> {
-    /// What it is called where something is wrong with it, such as its file.
+    /// The name used in error messages, such as the file name.
     pub(crate) name: &'a str,
     /// The text.
     pub(crate) source: &'a str,
-    /// What it is written in.
+    /// The input format.
     pub(crate) language: Language,
 }
 
-/// Put it into a configuration; for a running cluster (`live`), machines that it does not have are left out. Returns what is to be
-/// said about that.
+/// Loads a text into the session. On a running cluster (`live`), nodes that are not members are
+/// skipped. Returns notes for the user.
 pub(crate) fn load(
     session: &mut Session,
     text: &Text<'_>,
@@ -107,7 +107,7 @@ pub(crate) fn load(
     Ok(notes)
 }
 
-/// Carries agent state over from `old`. Returns a note if the text said something else.
+/// Carries agent state over from `old`. Returns a note if the input had different values.
 fn keep_agent_state(session: &mut Session, old: &Element) -> Option<String> {
     let mut new = session.document.configuration().clone();
     agent_state::carry_over(&mut new, old, &BTreeSet::new());
@@ -122,7 +122,7 @@ fn keep_agent_state(session: &mut Session, old: &Element) -> Option<String> {
     ))
 }
 
-/// The names of nodes that the cluster does not have come back.
+/// Replaces the configuration with XML. Returns the names of nodes that are not in the cluster.
 fn replace_by_xml(
     session: &mut Session,
     source: &str,
@@ -154,7 +154,7 @@ fn replace_by_xml(
     Ok(strangers)
 }
 
-/// Nodes belong to the cluster, not to the file: those a file does not speak of stay.
+/// Keeps the nodes that the input does not mention: nodes belong to the cluster, not to the file.
 fn keep_nodes(changed: &mut Document, old: &Document) {
     let named = changed.nodes();
     let mut configuration = changed.configuration().clone();
@@ -168,8 +168,8 @@ fn keep_nodes(changed: &mut Document, old: &Document) {
     *changed = Document::new(configuration);
 }
 
-/// A document that was written for other machines would leave the cluster without its own: it gets them. Returns the names of
-/// those that the cluster does not have.
+/// Keeps the cluster's own members when the document was written for other nodes. Returns the names
+/// of the nodes that are not in the cluster.
 fn keep_machines(changed: &mut Document, old: &Document) -> Vec<String> {
     let mut configuration = changed.configuration().clone();
     let new = configuration.child("nodes").cloned();
@@ -195,7 +195,8 @@ fn nodes_of(document: &Document) -> impl Iterator<Item = &Element> {
     nodes.flat_map(Element::children)
 }
 
-/// Whether it is a machine that the cluster does not have. Remote nodes are part of the configuration.
+/// Whether the object is a node that is not a cluster member. Remote nodes are part of the
+/// configuration.
 fn is_stranger(object: &Object, known: &[String]) -> bool {
     let name = object.id();
     object.place == Place::Node
@@ -207,7 +208,7 @@ fn names_of(objects: impl Iterator<Item = Object>) -> Vec<String> {
     objects.map(|object| object.id().to_owned()).collect()
 }
 
-/// The document; a whole CIB of an older schema as the newest one would say it.
+/// Parses the document. A complete CIB with an older schema is upgraded to the latest one.
 fn parsed(source: &str, file: &str) -> Result<Element, Failure> {
     let root = parse(source, &Limits::CIB).map_err(|error| {
         Failure::new(CrmExit::DATA, format!("{file}: {error}"))
@@ -280,7 +281,7 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
                 .cure("remove it, or put it where it belongs"));
             };
             let mut element = element.clone();
-            // Schemas before 2.0 called members so.
+            // Schemas before 2.0 used this type for members.
             if place == Place::Node && element.get("type") == Some("normal") {
                 element.unset("type");
             }

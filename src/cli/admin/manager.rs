@@ -1,4 +1,5 @@
-//! The attribute manager of a running cluster: transient attributes on their way to the CIB, and private ones, which it alone knows.
+//! Client of the attribute manager, which holds transient attributes until they are written to the
+//! CIB, and private attributes, which never are.
 
 use crate::{
     attributes::{Answer, Refusal, Request, Wait, Which},
@@ -9,13 +10,13 @@ use crate::{
     terms::CrmExit,
 };
 
-/// Asks the attribute manager.
+/// Sends a request to the attribute manager.
 pub(crate) fn ask(access: &mut dyn Access, request: &Request) -> Result<Answer, Failure> {
     question(access, request.clone())
 }
 
-/// Sets or deletes a transient attribute of a running cluster. False where there is none, or where only the CIB's
-/// ACLs allow it: then the caller changes the document.
+/// Sets or deletes a transient attribute on a running cluster. Returns false if there is no running
+/// cluster or only the CIB's ACLs could allow the change; the caller then edits the CIB.
 pub(crate) fn set(
     access: &mut dyn Access,
     node: &str,
@@ -43,7 +44,7 @@ pub(crate) fn set(
     }
 }
 
-/// The value that the attribute manager knows, if there is one.
+/// Returns the attribute manager's value, if any.
 pub(crate) fn get(access: &mut dyn Access, node: &str, name: &str) -> Option<String> {
     let request = Request::Query {
         name: name.to_owned(),
@@ -52,7 +53,7 @@ pub(crate) fn get(access: &mut dyn Access, node: &str, name: &str) -> Option<Str
     };
     let answer = access.live().then(|| ask(access, &request).ok()).flatten();
     match answer {
-        // Deleted ones read as empty there, but a tool that asks for a value has a default for that.
+        // Deleted attributes read as empty; treat them as unset so that the tool's default applies.
         Some(Answer::Values(values)) => values
             .into_iter()
             .map(|(_, value)| value)
@@ -61,7 +62,7 @@ pub(crate) fn get(access: &mut dyn Access, node: &str, name: &str) -> Option<Str
     }
 }
 
-/// Whether it did what was asked.
+/// Converts a rejected request into an error.
 pub(crate) fn done(answer: Answer) -> Result<(), Failure> {
     match answer {
         Answer::Refused(why) => Err(refused(&why)),
@@ -69,7 +70,7 @@ pub(crate) fn done(answer: Answer) -> Result<(), Failure> {
     }
 }
 
-/// Why it did not, with the exit code that tools have for it.
+/// Maps a rejection to an error with the exit code that the tools use.
 pub(crate) fn refused(why: &Refusal) -> Failure {
     let exit = match why {
         Refusal::Unknown(_) | Refusal::UnknownNode(_) => CrmExit::NO_SUCH,

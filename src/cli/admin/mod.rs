@@ -1,7 +1,9 @@
-//! What can be done to a cluster, and what has to be known for it: commands of the shell and Pacemaker's tools both call this.
-//! Enters: a cluster (`access`) and typed arguments; never the words of a command line.
-//! Leaves: changes of the CIB, requests to the daemon, answers as values.
-//! May touch: what is behind `access`; agents and their files on this machine. It prints nothing: who waits sees it in `waiting`.
+//! Cluster operations and queries, shared by the crm shell commands and the Pacemaker-compatible
+//! tools.
+//! Inputs: a cluster (`access`) and typed arguments; never raw command-line arguments.
+//! Outputs: CIB changes, daemon requests and typed results.
+//! Side effects: whatever is behind `access`; local agents and their files. Prints nothing;
+//! progress is shown through `waiting`.
 
 pub(crate) mod agent_state;
 pub(crate) mod agents;

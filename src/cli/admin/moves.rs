@@ -1,4 +1,4 @@
-//! Constraints by which a resource was moved to a node or banned from one.
+//! Location constraints created by move and ban.
 
 use crate::{
     cib::{
@@ -21,29 +21,29 @@ use super::{
     resource::no_resource,
 };
 
-/// Where somebody wants a resource, or does not want it.
+/// A move or ban request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Aim {
-    /// There, not away from there.
+    /// True to move to the node, false to ban from it.
     pub(crate) prefer: bool,
-    /// The node; without one it is to go away from where it is.
+    /// The node; `None` moves the resource away from its current node.
     pub(crate) node: Option<String>,
-    /// The end of it; none if it is for good.
+    /// The expiry time; `None` if permanent.
     pub(crate) until: Option<String>,
 }
 
-/// What that came to.
+/// The result of a move or ban.
 #[derive(Debug)]
 pub(crate) struct Aimed {
-    /// Whether it changed anything.
+    /// Whether the CIB changed.
     pub(crate) changed: bool,
-    /// Why nothing is started on that node now.
+    /// A note explaining why nothing can start on the target node yet.
     pub(crate) waits: Option<String>,
-    /// That the resource is banned, and until when.
+    /// A note that the resource is banned, and until when.
     pub(crate) banned: Option<String>,
 }
 
-/// Have a resource where somebody wants it. Who wants it kept where it is already has to say so (`force`).
+/// Moves or bans a resource. Moving it to its current node requires `force`.
 pub(crate) fn relocate(
     access: &mut dyn Access,
     id: &str,
@@ -97,7 +97,7 @@ pub(crate) fn relocate(
     })
 }
 
-/// Why nothing is started on a node now, if it is so.
+/// Returns why nothing can start on a node, if that is the case.
 fn out_of_use(facts: &Facts, node: &str) -> Option<&'static str> {
     let node = &facts.nodes[known_node(facts, node).ok()?];
     match node {
@@ -109,7 +109,7 @@ fn out_of_use(facts: &Facts, node: &str) -> Option<&'static str> {
     }
 }
 
-/// The node that somebody means: configured, or known by its state alone.
+/// Resolves a node name, whether the node is configured or only has a status entry.
 pub(crate) fn node_named(cib: &Cib, name: &str) -> Option<String> {
     if let Some(node) = object::node(cib.root(), name) {
         return node.get("uname").map(str::to_owned);
@@ -119,7 +119,8 @@ pub(crate) fn node_named(cib: &Cib, name: &str) -> Option<String> {
     names.find(|known| *known == name).map(str::to_owned)
 }
 
-/// Have a resource on a node (`prefer`) or off it, until a time or for good. Earlier wishes that stand against it go.
+/// Adds a constraint that moves a resource to a node (`prefer`) or bans it, until a given time or
+/// permanently. Removes earlier conflicting move and ban constraints.
 pub(crate) fn put(
     access: &mut dyn Access,
     id: &str,
@@ -131,7 +132,8 @@ pub(crate) fn put(
         let constraints = root
             .child_or_new("configuration")
             .child_or_new("constraints");
-        // What is over does nothing any more; without a coordinator nobody else would remove it.
+        // Remove expired constraints: they have no effect, and without a DC nothing else removes
+        // them.
         let now_s = clock::wall_s();
         constraints.retain_children(|child| {
             !Move::of(child, now_s).is_some_and(|other| other.rsc == id && other.is_over(now_s))
@@ -142,7 +144,7 @@ pub(crate) fn put(
     })
 }
 
-/// Take back what was wished of a resource, about one node or all.
+/// Removes a resource's move and ban constraints for one node or all nodes.
 pub(crate) fn clear(
     access: &mut dyn Access,
     id: &str,
@@ -157,15 +159,15 @@ pub(crate) fn clear(
     })
 }
 
-/// When a wish ends for which nobody says how long it lasts; none if that is for good.
+/// Returns the default expiry time of a move (`move-lifetime`); `None` if moves are permanent.
 pub(crate) fn usual_end(root: &Element) -> Option<String> {
     let usual = options::span_ms(&Cib::new(root.clone()), "move-lifetime") / 1000;
     (usual > 0).then(|| end_after(usual))
 }
 
-/// A constraint as `crm_resource --move` and `--ban` make it.
+/// Builds the constraint that `crm_resource --move` and `--ban` create.
 pub(crate) fn wanted_place(id: &str, node: &str, prefer: bool, until: Option<&str>) -> Element {
-    // Pacemaker's ids. There may be a ban for each node, with a time of its own.
+    // Use Pacemaker's ids. Each node can have its own ban with its own lifetime.
     let (score, own, parts) = if prefer {
         let parts = ["rule", "expr", "lifetime-end"].map(|part| format!("cli-prefer-{part}-{id}"));
         ("INFINITY", format!("cli-prefer-{id}"), parts)
@@ -204,7 +206,8 @@ pub(crate) fn wanted_place(id: &str, node: &str, prefer: bool, until: Option<&st
     }
 }
 
-/// Whether a constraint came from move or ban of this resource, about this node if one is named.
+/// Whether a constraint was created by moving or banning this resource and, if `node` is given,
+/// refers to that node.
 pub(crate) fn made_by_us(constraint: &Element, rsc: &str, node: Option<&str>) -> bool {
     let Some(id) = constraint.id() else {
         return false;
@@ -222,7 +225,7 @@ pub(crate) fn made_by_us(constraint: &Element, rsc: &str, node: Option<&str>) ->
     ours && node.is_none_or(about)
 }
 
-/// The time so many seconds from now, as a constraint has it.
+/// Returns the time `seconds` from now, formatted for a constraint.
 pub(crate) fn end_after(seconds: u64) -> String {
     let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
     DateTime::from_epoch(clock::wall_s().saturating_add(seconds)).to_string()

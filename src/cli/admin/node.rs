@@ -1,4 +1,4 @@
-//! Nodes: which one is meant, their attributes, in and out of use.
+//! Node operations: lookup, attributes, standby and online.
 
 use crate::{
     cli::{
@@ -15,7 +15,7 @@ use crate::{
 
 use super::object::{self, Set};
 
-/// The error that there is no such node.
+/// Returns the error for an unknown node.
 pub(crate) fn no_node(root: &Element, name: &str) -> Failure {
     let nodes = root.descend(&["configuration", "nodes"]);
     let names: Vec<&str> = nodes
@@ -37,7 +37,7 @@ pub(crate) fn known(access: &mut dyn Access, name: &str) -> Result<(), Failure> 
         .map_err(|_| no_node(&root, name))
 }
 
-/// Set or remove an attribute that a node has for good; whether that changed anything.
+/// Sets or removes a permanent node attribute. Returns whether anything changed.
 pub(crate) fn set(
     access: &mut dyn Access,
     set: Set,
@@ -51,8 +51,8 @@ pub(crate) fn set(
     })
 }
 
-/// Set or remove an attribute that a node has until it leaves; whether the CIB was changed for it. Where there is an attribute
-/// manager, it does that in its time.
+/// Sets or removes a transient node attribute. Returns whether the CIB was changed directly; an
+/// attribute manager, if available, writes it later.
 pub(crate) fn set_transient(
     access: &mut dyn Access,
     node: &str,
@@ -70,7 +70,7 @@ pub(crate) fn set_transient(
     })
 }
 
-/// Nothing runs on a node any more, until it leaves or for good.
+/// Puts a node in standby, until reboot or permanently.
 pub(crate) fn standby(
     access: &mut dyn Access,
     node: &str,
@@ -83,7 +83,7 @@ pub(crate) fn standby(
     }
 }
 
-/// A node may run something again.
+/// Takes a node out of standby.
 pub(crate) fn online(access: &mut dyn Access, node: &str) -> Result<bool, Failure> {
     let root = access.cib()?.into_root();
     let id = object::node(&root, node).and_then(Element::id);
@@ -94,7 +94,7 @@ pub(crate) fn online(access: &mut dyn Access, node: &str) -> Result<bool, Failur
     Ok(set(access, Set::Params, node, "standby", Some("off"))? || changed)
 }
 
-/// What has a node fenced: its power is cut, and it comes back.
+/// Builds the request that fences a node by rebooting it.
 pub(crate) fn fencing(node: &str) -> AdminRequest {
     AdminRequest::Fence {
         node: node.to_owned(),
@@ -103,7 +103,7 @@ pub(crate) fn fencing(node: &str) -> AdminRequest {
     }
 }
 
-/// Names of the nodes that are members, not remote ones.
+/// Returns the names of the member nodes, excluding remote nodes.
 pub(crate) fn members(root: &Element) -> Vec<String> {
     let nodes = root.descend(&["configuration", "nodes"]).into_iter();
     nodes
@@ -113,7 +113,7 @@ pub(crate) fn members(root: &Element) -> Vec<String> {
         .collect()
 }
 
-/// Set or remove a permanent attribute of a node.
+/// Sets or removes a permanent node attribute.
 pub(crate) fn put_attribute(
     root: &mut Element,
     set: Set,
@@ -123,7 +123,7 @@ pub(crate) fn put_attribute(
 ) {
     let used = object::used(root);
     if value.is_some() && object::node(root, node).is_none() && attribute::is_remote(root, node) {
-        // Without its type it would be taken for a member.
+        // Without a type, the entry would be treated as a cluster member.
         let entry = Element::new("node")
             .with("id", node)
             .with("uname", node)
@@ -138,7 +138,7 @@ pub(crate) fn put_attribute(
             Set::Utilization => format!("{prefix}-utilization"),
             _ => prefix.clone(),
         };
-        // The names that Pacemaker's tools give: nodes-ID, and nodes-ID-NAME.
+        // Use the ids that Pacemaker's tools generate: nodes-ID and nodes-ID-NAME.
         if value.is_some()
             && !entry
                 .children()
@@ -151,7 +151,8 @@ pub(crate) fn put_attribute(
     });
 }
 
-/// The node whose attributes a tool means, if none is named. An agent in a container may be told to keep them at the host.
+/// Returns the default node for attribute tools. An agent in a container can be configured to store
+/// its attributes on the host.
 pub(crate) fn attribute_node(access: &mut dyn Access) -> Result<String, Failure> {
     let meta = |name: &str| std::env::var(format!("OCF_RESKEY_CRM_meta_{name}")).ok();
     let at_host = meta("container_attribute_target").is_some_and(|target| target == "host");
@@ -161,7 +162,8 @@ pub(crate) fn attribute_node(access: &mut dyn Access) -> Result<String, Failure>
     }
 }
 
-/// The node on which the tool runs: agents are told by the executor, others ask the daemon.
+/// Returns the local node's name: from the environment set by the executor for agents, otherwise
+/// from the daemon.
 pub(crate) fn local_node(access: &mut dyn Access) -> Result<String, Failure> {
     if let Ok(node) = std::env::var("OCF_RESKEY_CRM_meta_on_node")
         && !node.is_empty()
@@ -182,7 +184,8 @@ pub(crate) fn local_node(access: &mut dyn Access) -> Result<String, Failure> {
         .ok_or_else(|| Failure::new(CrmExit::NO_SUCH, "this node is no member of its cluster"))
 }
 
-/// The name of this node, for a person: in a CIB file it has to be said.
+/// Returns the local node's name for interactive commands. With a CIB file, the user must specify
+/// it.
 pub(crate) fn local_name(access: &mut dyn Access) -> Result<String, Failure> {
     if !access.live() {
         return Err(
@@ -198,7 +201,7 @@ pub(crate) fn local_name(access: &mut dyn Access) -> Result<String, Failure> {
     })
 }
 
-/// What the members call the one whose daemon answers here.
+/// Returns the member name of the local daemon's node.
 fn own_name(status: &ClusterStatus) -> Option<String> {
     let mut members = status.members.iter();
     let own = members.find(|member| member.id == status.me)?;

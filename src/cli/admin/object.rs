@@ -1,13 +1,13 @@
-//! Small changes of a CIB element that several commands make: one attribute of one object.
+//! Helpers shared by several commands for reading and changing one attribute of one CIB object.
 
 use std::collections::BTreeSet;
 
 use crate::xml::{Element, id_of};
 
-/// Where an nvpair lives below its owner.
+/// The kind of attribute set that holds an nvpair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Set {
-    /// Parameters, or attributes of a node.
+    /// Resource parameters or node attributes.
     Params,
     /// Meta attributes.
     Meta,
@@ -16,7 +16,7 @@ pub(crate) enum Set {
 }
 
 impl Set {
-    /// The element's name.
+    /// Returns the XML element name.
     pub(crate) fn tag(self) -> &'static str {
         match self {
             Set::Params => "instance_attributes",
@@ -26,7 +26,7 @@ impl Set {
     }
 }
 
-/// The resource of this id, and its parent's id if it is a member of something.
+/// Finds a resource by id, together with its parent resource, if any.
 pub(crate) fn resource<'a>(
     root: &'a Element,
     id: &str,
@@ -54,7 +54,7 @@ pub(crate) fn is_resource(tag: &str) -> bool {
     )
 }
 
-/// The value of a pair in the sets without rules.
+/// Returns the value of an nvpair, ignoring sets with rules.
 pub(crate) fn get<'a>(owner: &'a Element, set: Set, name: &str) -> Option<&'a str> {
     owner
         .children_named(set.tag())
@@ -64,7 +64,7 @@ pub(crate) fn get<'a>(owner: &'a Element, set: Set, name: &str) -> Option<&'a st
         .get("value")
 }
 
-/// Change the resource of this id in place.
+/// Modifies the resource with this id in place.
 pub(crate) fn with_resource(
     root: &mut Element,
     id: &str,
@@ -94,7 +94,7 @@ pub(crate) fn with_resource(
     below(resources, id, work)
 }
 
-/// Set a pair, or remove it.
+/// Sets or removes an nvpair.
 pub(crate) fn put(
     owner: &mut Element,
     set: Set,
@@ -147,7 +147,7 @@ fn free(wanted: String, used: &BTreeSet<String>) -> String {
     id
 }
 
-/// Every id in use.
+/// Returns all ids in use.
 pub(crate) fn used(root: &Element) -> BTreeSet<String> {
     root.child("configuration")
         .into_iter()
@@ -157,7 +157,7 @@ pub(crate) fn used(root: &Element) -> BTreeSet<String> {
         .collect()
 }
 
-/// The entry of a node by name.
+/// Finds a node entry by name.
 pub(crate) fn node<'a>(root: &'a Element, name: &str) -> Option<&'a Element> {
     let nodes = root.descend(&["configuration", "nodes"])?;
     nodes.children().find(|node| {
@@ -166,7 +166,7 @@ pub(crate) fn node<'a>(root: &'a Element, name: &str) -> Option<&'a Element> {
     })
 }
 
-/// Change the entry of a node in place.
+/// Modifies a node entry in place.
 pub(crate) fn with_node(root: &mut Element, name: &str, work: impl FnOnce(&mut Element)) {
     let nodes = root.child_or_new("configuration").child_or_new("nodes");
     let found = nodes.children_mut().find(|node| {
@@ -178,7 +178,8 @@ pub(crate) fn with_node(root: &mut Element, name: &str, work: impl FnOnce(&mut E
     }
 }
 
-/// A transient attribute: in the status of a node, gone when the node leaves.
+/// Sets or removes a transient attribute, which is stored in the node's status and cleared when the
+/// node leaves.
 pub(crate) fn put_transient(
     root: &mut Element,
     node_id: &str,

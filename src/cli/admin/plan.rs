@@ -1,4 +1,4 @@
-//! What the cluster would do now: the same plan that the coordinator would make.
+//! Computes the transition that the DC would run now.
 
 use crate::{
     cib::Cib,
@@ -7,17 +7,17 @@ use crate::{
     policy::{Outcome, schedule},
 };
 
-/// Whether nothing is under way and nothing needs to be done.
+/// Whether the cluster is idle: no actions are pending or required.
 pub(crate) fn is_settled(cib: &Cib) -> bool {
     left(cib).is_none()
 }
 
-/// What is under way, or needs to be done, in a few words.
+/// Summarizes the pending or required actions; `None` if the cluster is idle.
 pub(crate) fn left(cib: &Cib) -> Option<String> {
     let mut input = clock::input_at(clock::wall_s());
     input.causes = false;
     let outcome = schedule(cib.root(), &input);
-    // Pseudo actions change nothing: with utilization, some are in every graph.
+    // Ignore pseudo actions: they change nothing, and with utilization every graph has some.
     let actions = outcome.graph.actions();
     let actions = actions
         .filter(|action| action.kind != ActionKind::Pseudo)
@@ -45,7 +45,7 @@ pub(crate) fn left(cib: &Cib) -> Option<String> {
     Some(told.join(", "))
 }
 
-/// The lines of the summary, with one blank between words.
+/// Returns the transition summary lines with whitespace collapsed.
 pub(crate) fn summary(outcome: &Outcome) -> Vec<String> {
     let words = |line: String| line.split_whitespace().collect::<Vec<_>>().join(" ");
     outcome

@@ -1,7 +1,7 @@
-//! Plugins of cluster-glue, by which clusters of SUSE fence (`stonith:external/sbd`). They do not run here; for most of them
-//! a fence agent does the same.
+//! Replacements for the cluster-glue fencing plugins used by SUSE clusters
+//! (`stonith:external/sbd`). The plugins are not supported; most have an equivalent fence agent.
 
-/// Plugins, and what to write in their place. The first word that a plugin's name begins with counts.
+/// Plugin name prefixes and their replacements. The first matching prefix applies.
 const INSTEAD: &[(&str, &str)] = &[
     (
         "external/sbd",
@@ -99,7 +99,7 @@ const INSTEAD: &[(&str, &str)] = &[
     ),
 ];
 
-/// What to write in place of a device of this type; nothing if it is no plugin.
+/// Returns the replacement for a device of this type, or `None` if it is not a plugin.
 pub(crate) fn instead(kind: &str) -> Option<&'static str> {
     if kind.starts_with("fence_") {
         return None;

@@ -1,4 +1,4 @@
-//! Resources: what they are told to do, and what is forgotten of them.
+//! Resource operations: meta attributes, cleanup, failure injection and deletion.
 
 use crate::{
     cib::{
@@ -29,7 +29,7 @@ use crate::{
 
 use super::object::{self, Set};
 
-/// The error that there is no such resource, with the one that was perhaps meant.
+/// Returns the error for an unknown resource, suggesting a similar name.
 pub(crate) fn no_resource(root: &Element, id: &str) -> Failure {
     let resources = root.descend(&["configuration", "resources"]);
     let names: Vec<&str> = resources
@@ -45,7 +45,8 @@ pub(crate) fn no_resource(root: &Element, id: &str) -> Failure {
     }
 }
 
-/// The resource whose meta attributes rule: a clone for its member.
+/// Returns the resource whose meta attributes apply: the clone for a cloned resource, otherwise the
+/// resource itself.
 pub(crate) fn ruling(root: &Element, id: &str) -> Result<String, Failure> {
     let (element, parent) = object::resource(root, id).ok_or_else(|| no_resource(root, id))?;
     Ok(match parent {
@@ -56,8 +57,8 @@ pub(crate) fn ruling(root: &Element, id: &str) -> Result<String, Failure> {
     .to_owned())
 }
 
-/// Set or remove a meta attribute where it rules: of a clone for its member. What members say of their own gives way to it,
-/// unless somebody holds one of them back by that: it stays stopped, or left alone.
+/// Sets or removes a meta attribute, on the clone for a cloned resource. Members' own values are
+/// removed unless they are more restrictive: a stopped or unmanaged member stays so.
 pub(crate) fn put_meta(
     root: &mut Element,
     id: &str,
@@ -76,7 +77,7 @@ pub(crate) fn put_meta(
 }
 
 fn give_way(element: &mut Element, name: &str, asked: &str) {
-    // A clone and what it is made of are one thing to who names either.
+    // A clone and its child are treated as one resource, whichever is named.
     let one = !element.is("group");
     for member in element
         .children_mut()
@@ -90,7 +91,7 @@ fn give_way(element: &mut Element, name: &str, asked: &str) {
     }
 }
 
-/// Whether less may be done to a member by this value of its own than by the one that is asked for all of them.
+/// Whether a member's own value is more restrictive than the value requested for its parent.
 pub(crate) fn holds_back(name: &str, own: &str, asked: &str) -> bool {
     match name {
         "target-role" => goes(own) < goes(asked),
@@ -98,7 +99,8 @@ pub(crate) fn holds_back(name: &str, own: &str, asked: &str) -> bool {
     }
 }
 
-/// Whether more may be done to a member by it, so that the group would not do as a whole what it is told.
+/// Whether a member's own value is more permissive, so that the group as a whole would not follow
+/// the request.
 fn stands_against(name: &str, own: &str, asked: &str) -> bool {
     match name {
         "target-role" | "is-managed" | "maintenance" => holds_back(name, asked, own),
@@ -106,7 +108,7 @@ fn stands_against(name: &str, own: &str, asked: &str) -> bool {
     }
 }
 
-/// How far a resource may go.
+/// Ranks a target role: stopped, unpromoted or unrestricted.
 fn goes(role: &str) -> u8 {
     match Role::parse(role) {
         Some(Role::Stopped) => 0,
@@ -115,7 +117,7 @@ fn goes(role: &str) -> u8 {
     }
 }
 
-/// Whether the cluster takes care of a resource that has this attribute, as far as that goes.
+/// Whether this attribute value lets the cluster manage the resource.
 pub(crate) fn may_act(name: &str, value: &str) -> bool {
     match (name, text::boolean(value)) {
         ("maintenance", Some(on)) => !on,
@@ -124,7 +126,7 @@ pub(crate) fn may_act(name: &str, value: &str) -> bool {
     }
 }
 
-/// Set or remove one attribute of a resource.
+/// Sets or removes one attribute of a resource.
 pub(crate) fn put_pair(
     root: &mut Element,
     set: Set,
@@ -140,7 +142,7 @@ pub(crate) fn put_pair(
     Ok(())
 }
 
-/// The writes of a clean-up, where there is no daemon that does it. // rules/cluster §18.2
+/// Builds the CIB writes for an offline cleanup. // rules/cluster §18.2
 fn forgetting(cib: &Cib, id: Option<&str>, node: Option<&str>, refresh: bool) -> Vec<Command> {
     let mut states = NodeState::all(cib);
     states.retain(|state| node.is_none_or(|node| state.name == node));
@@ -154,7 +156,7 @@ fn forgetting(cib: &Cib, id: Option<&str>, node: Option<&str>, refresh: bool) ->
     flatten(cleaned.collect())
 }
 
-/// A failure that nobody saw: the fail count goes up, so that the cluster recovers the resource.
+/// Injects a failure: increments the fail count so that the cluster recovers the resource.
 pub(crate) fn fail(access: &mut dyn Access, id: &str, node: &str) -> Result<(), Failure> {
     let cib = access.cib()?;
     let facts = facts_of(&cib);
@@ -198,13 +200,13 @@ pub(crate) fn fail(access: &mut dyn Access, id: &str, node: &str) -> Result<(), 
     access.write(command).map(drop)
 }
 
-/// It counts as the newest of what the node did.
+/// Returns a call id greater than all in the node's history.
 fn next_call(cib: &Cib, node: &str) -> i64 {
     let entries = history::of_node(cib, node);
     entries.iter().map(|entry| entry.call_id).max().unwrap_or(0) + 1
 }
 
-/// Take a resource out of the configuration.
+/// Deletes a resource from the configuration.
 pub(crate) fn delete(access: &mut dyn Access, id: &str) -> Result<(), Failure> {
     edit(access, |root| {
         let resources = root.child_or_new("configuration").child_or_new("resources");
@@ -224,16 +226,17 @@ fn take_out(parent: &mut Element, id: &str) {
     }
 }
 
-/// What came of forgetting.
+/// The result of a cleanup.
 #[derive(Debug, Default)]
 pub(crate) struct Forgotten {
-    /// What the daemon says of it.
+    /// The daemon's message.
     pub(crate) text: Option<String>,
-    /// Whether something may follow from it that can be waited for.
+    /// Whether the cleanup may trigger actions to wait for.
     pub(crate) changed: bool,
 }
 
-/// Forget failures, so that the cluster looks again; with `refresh`, also what went well.
+/// Clears failures so that the cluster probes again; with `refresh`, also clears successful
+/// results.
 pub(crate) fn clean_up(
     access: &mut dyn Access,
     id: Option<&str>,
@@ -281,7 +284,8 @@ pub(crate) fn clean_up(
     })
 }
 
-/// Meta attributes of resources set together: of a clone for its member. Whether that changed anything.
+/// Sets a meta attribute on several resources atomically, on the clone for a cloned resource.
+/// Returns whether anything changed.
 pub(crate) fn set_meta(
     access: &mut dyn Access,
     ids: &[String],
@@ -294,7 +298,7 @@ pub(crate) fn set_meta(
     })
 }
 
-/// Promoted or not, where there is a choice.
+/// Sets the target role of a promotable resource.
 pub(crate) fn set_role(access: &mut dyn Access, id: &str, role: &str) -> Result<bool, Failure> {
     let cib = access.cib()?;
     let facts = facts_of(&cib);

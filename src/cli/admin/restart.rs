@@ -1,4 +1,5 @@
-//! A resource stopped, waited for, and started again. Nothing stays stopped because of it.
+//! Restarts resources: stop, wait, start. A failed restart never leaves a resource configured as
+//! stopped.
 
 use std::time::Duration;
 
@@ -22,13 +23,13 @@ use super::{
     resource::{no_resource, put_meta, ruling},
 };
 
-/// Restart them together. What ran is running again in the end, or why it is not is the failure.
+/// Restarts resources together. Fails with the reason if they are not running afterwards.
 pub(crate) fn restart(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
     require_live(access)?;
     let before = Before::of(access.cib()?.root(), ids)?;
     let borrowed = Borrowed::begin();
     let stopped = before.stop(access).and_then(|()| stopped(access, ids));
-    // Whatever came of it, nothing stays stopped because of us.
+    // Restore the target roles even if the stop failed.
     let edited = before.back(access);
     drop(borrowed);
     stopped.and(edited).and_then(|()| started(access, ids))
@@ -61,7 +62,7 @@ pub(crate) fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Resul
     }
     require_live(access)?;
     let active = active_nodes(&facts, &top).len();
-    // It expires, in case this process is killed.
+    // The ban expires in case this process is killed.
     let expiry = moves::end_after(PATIENCE_MS / 1_000);
     let mut ban = moves::wanted_place(&top, node, false, Some(&expiry));
     mark_as_temporary(&mut ban);
@@ -105,11 +106,11 @@ fn active_nodes<'f>(facts: &'f Facts, id: &str) -> Vec<&'f str> {
     nodes.map(|node| facts.nodes[*node].name.as_str()).collect()
 }
 
-/// What resources were told before they are stopped for a while.
+/// The target roles of resources before a temporary stop.
 pub(crate) struct Before(Vec<(String, Option<String>)>);
 
 impl Before {
-    /// Of these.
+    /// Records the target roles of `ids`.
     pub(crate) fn of(root: &Element, ids: &[String]) -> Result<Self, Failure> {
         let all = ids.iter().map(|id| {
             let id = ruling(root, id)?;
@@ -120,7 +121,7 @@ impl Before {
         all.collect::<Result<_, _>>().map(Self)
     }
 
-    /// They are to stop.
+    /// Sets the target roles to `Stopped`.
     pub(crate) fn stop(&self, access: &mut dyn Access) -> Result<(), Failure> {
         let all = |root: &mut _| {
             let mut ids = self.0.iter();
@@ -129,7 +130,7 @@ impl Before {
         edit(access, all).map(drop)
     }
 
-    /// They are to run as before.
+    /// Restores the target roles so that the resources run again.
     pub(crate) fn back(&self, access: &mut dyn Access) -> Result<(), Failure> {
         let all = |root: &mut _| {
             let mut ids = self.0.iter();
@@ -142,7 +143,7 @@ impl Before {
     }
 }
 
-/// The most that a stop or a start is waited for.
+/// Maximum time to wait for a stop or a start.
 const PATIENCE_MS: u64 = 600_000;
 
 fn stopped(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
@@ -157,7 +158,7 @@ fn started(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
     })
 }
 
-/// Wait until `wanted` holds for all of them. Where the cluster has nothing more to do before that, it never will be so.
+/// Waits until `wanted` holds for all resources. Fails early if the cluster becomes idle first.
 fn until(
     access: &mut dyn Access,
     ids: &[String],
@@ -170,7 +171,7 @@ fn until(
     loop {
         let cib = access.cib()?;
         let facts = facts_of(&cib);
-        // What is under way has not been done.
+        // A pending action has not completed yet.
         let busy = |id: &&String| !wanted(&facts, id) || is_under_way(&facts, id);
         let Some(busy) = ids.iter().find(busy) else {
             return Ok(());
@@ -195,7 +196,7 @@ fn until(
     }
 }
 
-/// So many looks at a cluster that has nothing to do: a coordinator may not have seen yet what was written.
+/// Number of consecutive idle polls before giving up; the DC may not have seen the write yet.
 const QUIET: u32 = 10;
 
 fn is_under_way(facts: &Facts, id: &str) -> bool {

@@ -1,4 +1,4 @@
-//! The members of the cluster as this node sees them: who is there, who votes, how each is reached.
+//! Cluster membership as seen from this node: reachability, votes and links.
 
 use std::net::SocketAddr;
 
@@ -12,19 +12,19 @@ use crate::{
     terms::{CrmExit, NodeId},
 };
 
-/// The members as this node sees them.
+/// The membership as seen from this node.
 pub(crate) struct Ring {
-    /// What the daemon said.
+    /// The status reported by the daemon.
     pub(crate) status: ClusterStatus,
 }
 
 impl Ring {
-    /// As the daemon here knows them.
+    /// Fetches the membership from the local daemon.
     pub(crate) fn read(access: &mut dyn Access) -> Result<Self, Failure> {
         match access.ask(AdminRequest::Status) {
             Ok(AdminAnswer::Status(status)) => Ok(Ring { status: *status }),
             Ok(other) => Err(unexpected(&other)),
-            // Clients know one code for everything that goes wrong.
+            // Clients expect a single exit code for all errors.
             Err(failure) => Err(Failure {
                 exit: CrmExit::ERROR,
                 ..failure
@@ -32,46 +32,48 @@ impl Ring {
         }
     }
 
-    /// All who belong to the cluster.
+    /// Returns all cluster members.
     pub(crate) fn members(&self) -> &[Member] {
         &self.status.members
     }
 
-    /// Whether it is this node.
+    /// Whether `member` is the local node.
     pub(crate) fn is_me(&self, member: &Member) -> bool {
         member.id == self.status.me
     }
 
-    /// This node.
+    /// Returns the local node.
     pub(crate) fn me(&self) -> Option<&Member> {
         self.members().iter().find(|member| self.is_me(member))
     }
 
-    /// By which address a member is reached from here; none when it is not.
+    /// Returns the address in use to reach a member; `None` if it is unreachable.
     pub(crate) fn path(&self, id: NodeId) -> Option<SocketAddr> {
         let (_, path) = self.status.paths.iter().find(|(node, _)| *node == id)?;
         *path
     }
 
-    /// The path to a member over one of its addresses.
+    /// Returns the link to one of a member's addresses.
     pub(crate) fn link(&self, member: &Member, number: usize) -> Option<&PathStatus> {
         let address = member.addresses.get(number)?;
         let mut links = self.status.links.iter();
         links.find(|link| link.node == member.id && link.remote == *address)
     }
 
-    /// Whether a member answers at one of its addresses. Of an address that it has not, the others tell.
+    /// Whether a member is reachable on link `number`. If it has no such address, its other links
+    /// decide.
     pub(crate) fn is_linked(&self, member: &Member, number: usize) -> bool {
         let link = self.link(member, number);
         link.map_or(self.is_here(member), |link| link.state == PathState::Up)
     }
 
-    /// Whether a member is in the same part of the cluster as this node.
+    /// Whether a member is in the same partition as this node.
     pub(crate) fn is_here(&self, member: &Member) -> bool {
         self.is_me(member) || self.path(member.id).is_some()
     }
 
-    /// Whether an address of this node does its part: somebody is reached, and by it everybody who is.
+    /// Whether a local link is healthy: at least one peer is reachable, and all reachable peers are
+    /// reachable over it.
     pub(crate) fn is_sound(&self, number: usize) -> bool {
         let others = || self.members().iter().filter(|member| !self.is_me(member));
         let mut here = others().filter(|member| self.is_here(member)).peekable();
@@ -81,14 +83,15 @@ impl Ring {
         }
     }
 
-    /// Votes of all who may vote, and of those who are here.
+    /// Returns the total votes and the votes in this partition.
     pub(crate) fn votes(&self) -> (usize, usize) {
         let voters = self.members().iter().filter(|member| member.role.votes());
         let here = voters.clone().filter(|member| self.is_here(member));
         (voters.count(), here.count())
     }
 
-    /// Who leads, and since which election: it changes whenever the membership's view does.
+    /// Returns the ring id, made of the leader and the term. It changes whenever the membership
+    /// view does.
     pub(crate) fn id(&self) -> String {
         let leader = self.status.leader.unwrap_or(self.status.me);
         format!("{leader}.{:x}", self.status.term.0)

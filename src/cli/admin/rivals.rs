@@ -1,5 +1,6 @@
-//! Attributes that speak of the same: `is-managed`, `maintenance` of a resource, of a node and of the cluster, and what a
-//! member says beside its group. Who sets one of them mostly forgets the others, which go on holding.
+//! Conflicting attributes: `is-managed`, `maintenance` at resource, node and cluster level, and a
+//! member's values versus its group's. An operator who sets one often overlooks the others, which
+//! stay in effect.
 
 use std::fmt;
 
@@ -20,41 +21,41 @@ use super::{
     resource::{holds_back, may_act, put_meta, ruling},
 };
 
-/// What says whether the cluster takes care of a resource.
+/// The attributes that determine whether the cluster manages a resource.
 const NAMES: [&str; 2] = ["maintenance", "is-managed"];
 
-/// What somebody sets.
+/// The attribute that the operator is setting.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Asked<'a> {
     /// A meta attribute of a resource.
     Resource {
-        /// Its id.
+        /// The resource id.
         id: &'a str,
-        /// The attribute.
+        /// The attribute name.
         name: &'a str,
-        /// Its new value.
+        /// The new value.
         value: &'a str,
     },
-    /// The maintenance of a node.
+    /// Maintenance of a node.
     Node(&'a str),
-    /// That of everything.
+    /// Cluster-wide maintenance.
     Cluster,
 }
 
-/// An attribute beside it that goes on holding.
+/// A conflicting attribute that stays in effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rival {
-    /// A resource, or a node.
+    /// The resource or node that has it.
     pub(crate) whose: String,
-    /// Its name.
+    /// The attribute name.
     pub(crate) name: String,
-    /// Its value.
+    /// The attribute value.
     pub(crate) value: String,
     of_node: bool,
 }
 
 impl Rival {
-    /// What it holds back, and what ends that.
+    /// Describes the attribute's effect and the command that clears it.
     fn line(&self) -> String {
         let Rival {
             whose, name, value, ..
@@ -75,7 +76,7 @@ impl fmt::Display for Rival {
     }
 }
 
-/// What speaks of the same as that which is asked for.
+/// Returns the attributes that conflict with the requested one.
 pub(crate) fn of(root: &Element, asked: Asked<'_>) -> Vec<Rival> {
     let mut found = Vec::new();
     match asked {
@@ -87,7 +88,7 @@ pub(crate) fn of(root: &Element, asked: Asked<'_>) -> Vec<Rival> {
             }
         }
         Asked::Node(node) => {
-            // What runs elsewhere is left alone there for a reason of its own.
+            // Resources running on other nodes are unmanaged for unrelated reasons.
             let facts = facts_of(&Cib::new(root.clone()));
             resources(root, &mut found);
             found.retain(|rival| {
@@ -113,14 +114,14 @@ pub(crate) fn of(root: &Element, asked: Asked<'_>) -> Vec<Rival> {
     found
 }
 
-/// Why the cluster still does not do with a resource what it was just told to, if that is because of another attribute.
+/// Describes other attributes that keep the requested change from taking effect.
 fn holding(cib: &Cib, asked: Asked<'_>) -> Vec<String> {
     let Asked::Resource { id, name, value } = asked else {
         return Vec::new();
     };
     let root = cib.root();
     let mut found = of(root, asked);
-    // Only who wants more to be done can be held back.
+    // Only a permissive change can be blocked.
     let wanted = match name {
         "target-role" => Role::parse(value) != Some(Role::Stopped),
         _ => may_act(name, value),
@@ -130,7 +131,7 @@ fn holding(cib: &Cib, asked: Asked<'_>) -> Vec<String> {
     if name == "target-role" || !wanted {
         return lines;
     }
-    // What it is in may be left alone as a whole; the nearest word on each counts.
+    // An ancestor may be unmanaged as a whole; for each attribute, the nearest value applies.
     let family = family(root, id);
     for name in NAMES {
         let mut said = family.iter().enumerate();
@@ -146,7 +147,7 @@ fn holding(cib: &Cib, asked: Asked<'_>) -> Vec<String> {
     lines
 }
 
-/// A resource (the clone that is one thing with it) and what it is in, the nearest first.
+/// Returns a resource (or its clone) and its ancestors, nearest first.
 fn family<'a>(root: &'a Element, id: &str) -> Vec<&'a Element> {
     let mut found = Vec::new();
     let ruling = ruling(root, id).unwrap_or_default();
@@ -158,16 +159,16 @@ fn family<'a>(root: &'a Element, id: &str) -> Vec<&'a Element> {
     found
 }
 
-/// What came of setting one.
+/// The result of setting a meta attribute.
 #[derive(Debug)]
 pub(crate) struct Put {
-    /// Whether it changed anything.
+    /// Whether the CIB changed.
     pub(crate) changed: bool,
-    /// What still holds the resources back.
+    /// Notes on the attributes that still block the resources.
     pub(crate) held: Vec<String>,
 }
 
-/// Set a meta attribute of resources, and take away those that are to give way to it.
+/// Sets a meta attribute on resources and removes the conflicting attributes in `gone`.
 pub(crate) fn set_meta(
     access: &mut dyn Access,
     ids: &[String],
@@ -191,7 +192,7 @@ pub(crate) fn set_meta(
     })
 }
 
-/// The cluster leaves alone what is on a node, or cares for it again; whether that changed anything.
+/// Turns node maintenance on or off. Returns whether anything changed.
 pub(crate) fn set_maintenance(
     access: &mut dyn Access,
     node: &str,
@@ -206,7 +207,7 @@ pub(crate) fn set_maintenance(
     })
 }
 
-/// Take them away.
+/// Removes conflicting attributes.
 pub(crate) fn remove(root: &mut Element, rivals: &[Rival]) {
     let none = Default::default();
     for Rival { whose, name, .. } in rivals.iter().filter(|rival| !rival.of_node) {
@@ -219,7 +220,7 @@ pub(crate) fn remove(root: &mut Element, rivals: &[Rival]) {
     }
 }
 
-/// Of a resource and of what is in it.
+/// Collects the conflicting attributes of a resource and its members.
 fn beside(element: &Element, name: &str, value: &str, found: &mut Vec<Rival>) {
     let other = match name {
         "maintenance" => Some("is-managed"),
@@ -234,7 +235,7 @@ fn beside(element: &Element, name: &str, value: &str, found: &mut Vec<Rival>) {
     }
 }
 
-/// Of every resource.
+/// Collects the conflicting attributes of all resources.
 fn resources(root: &Element, found: &mut Vec<Rival>) {
     fn below(parent: &Element, found: &mut Vec<Rival>) {
         for element in members(parent).filter(|element| !element.is("template")) {

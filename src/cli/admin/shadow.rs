@@ -1,4 +1,4 @@
-//! Shadow copies of the CIB: files on which is worked instead of the cluster, until one is committed or thrown away.
+//! Shadow CIBs: files that are edited instead of the live CIB, then committed or discarded.
 
 use std::{ffi::OsStr, fs, os::unix::fs::DirBuilderExt};
 
@@ -12,7 +12,7 @@ use crate::{
     xml::{Element, Limits, write},
 };
 
-/// Fails if a copy can't be called so.
+/// Validates a shadow CIB name.
 pub(crate) fn checked(name: &str) -> Result<(), Failure> {
     if name.is_empty() || name.contains('/') {
         return Err(Failure::usage(format!("{name:?} is no name for a copy")));
@@ -20,7 +20,7 @@ pub(crate) fn checked(name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The copy of this name.
+/// Reads the shadow CIB with this name.
 pub(crate) fn read(name: &OsStr) -> Result<Cib, Failure> {
     let file = shadow_file(name);
     let shown = name.to_string_lossy();
@@ -40,7 +40,7 @@ pub(crate) fn read(name: &OsStr) -> Result<Cib, Failure> {
         .map_err(|error| Failure::new(CrmExit::DATA, format!("{}: {error}", file.display())))
 }
 
-/// The CIB behind the copies.
+/// Reads the active CIB.
 pub(crate) fn active_cib(access: &mut dyn Access) -> Result<Cib, Failure> {
     access.cib().map_err(|failure| Failure {
         message: format!("Could not connect to CIB: {}", failure.message),
@@ -48,7 +48,7 @@ pub(crate) fn active_cib(access: &mut dyn Access) -> Result<Cib, Failure> {
     })
 }
 
-/// A copy that is there is replaced only when that is meant.
+/// Fails if the shadow CIB exists, unless `force` is set.
 fn free(name: &str, force: bool) -> Result<(), Failure> {
     if force || !shadow_file(OsStr::new(name)).exists() {
         return Ok(());
@@ -73,19 +73,19 @@ fn store(name: &str, root: &Element) -> Result<(), Failure> {
     store_file(&file, &write::pretty(root))
 }
 
-/// Make a copy of what is in force. One that is there is replaced only when that is meant.
+/// Creates a shadow copy of the active CIB. Overwriting an existing one requires `force`.
 pub(crate) fn create(access: &mut dyn Access, name: &str, force: bool) -> Result<(), Failure> {
     free(name, force)?;
     renew(access, name)
 }
 
-/// Make a copy again what is in force.
+/// Resets a shadow CIB to the active CIB.
 pub(crate) fn renew(access: &mut dyn Access, name: &str) -> Result<(), Failure> {
     let cib = active_cib(access)?;
     store(name, cib.root())
 }
 
-/// Make a copy with an empty configuration of a schema; tells which schema that is.
+/// Creates an empty shadow CIB for a schema. Returns the schema used.
 pub(crate) fn create_empty(
     name: &str,
     schema: Option<&str>,
@@ -99,11 +99,11 @@ pub(crate) fn create_empty(
     Ok(schema.to_owned())
 }
 
-/// The configuration of a copy becomes that of the cluster; with `all` the whole document does.
+/// Commits a shadow CIB's configuration to the cluster; with `all`, the whole document.
 pub(crate) fn commit(access: &mut dyn Access, name: &str, all: bool) -> Result<(), Failure> {
     let mut root = read(OsStr::new(name))?.into_root();
     let now = active_cib(access)?.into_root();
-    // A section says no schema, so an older copy is brought to the newest one first.
+    // A section carries no schema version, so upgrade an older copy first.
     if !all && upgrade::schema_of(&root) != upgrade::schema_of(&now) {
         root = upgrade::latest(&root).map_err(|violation| {
             Failure::new(
@@ -131,7 +131,7 @@ pub(crate) fn commit(access: &mut dyn Access, name: &str, all: bool) -> Result<(
     })
 }
 
-/// Throw a copy away.
+/// Deletes a shadow CIB.
 pub(crate) fn delete(name: &str) -> Result<(), Failure> {
     let file = shadow_file(OsStr::new(name));
     match fs::remove_file(&file) {

@@ -1,4 +1,5 @@
-//! Tickets that say whether this site may run what depends on them. (rules/input §17)
+//! Tickets, which determine whether this site may run the resources that depend on them.
+//! (rules/input §17)
 
 use crate::{
     cli::{access::Access, failure::Failure},
@@ -10,19 +11,19 @@ use crate::{
 /// An attribute to set, or to remove (no value).
 pub(crate) type Change = (String, Option<String>);
 
-/// That there is no such ticket.
+/// Returns the error for an unknown ticket.
 pub(crate) fn no_ticket(id: &str) -> Failure {
     Failure::new(CrmExit::NO_SUCH, format!("No such ticket '{id}'"))
         .cure("`crm_ticket --raw` lists the tickets that are known")
 }
 
-/// What is known of a ticket.
+/// Returns a ticket's state element.
 pub(crate) fn state<'a>(root: &'a Element, id: &str) -> Option<&'a Element> {
     root.descend(&["status", "tickets"])?
         .child_by_id("ticket_state", id)
 }
 
-/// The value of one of its attributes.
+/// Returns the value of a ticket attribute.
 pub(crate) fn get(
     access: &mut dyn Access,
     id: &str,
@@ -33,7 +34,7 @@ pub(crate) fn get(
     Ok(value.map(str::to_owned))
 }
 
-/// That a ticket has no such attribute.
+/// Returns the error for a missing ticket attribute.
 pub(crate) fn no_attribute(id: &str, name: &str) -> Failure {
     Failure::new(
         CrmExit::NO_SUCH,
@@ -41,7 +42,7 @@ pub(crate) fn no_attribute(id: &str, name: &str) -> Failure {
     )
 }
 
-/// Another site may hold the ticket: that is for a person to decide.
+/// Another site may hold the ticket, so the operator must confirm a grant.
 fn grant_needs_force(id: &str) -> Failure {
     Failure::new(
         CrmExit::INSUFFICIENT_PRIV,
@@ -50,7 +51,7 @@ fn grant_needs_force(id: &str) -> Failure {
     .cure("say --force when it is granted nowhere else")
 }
 
-/// What depends on it may be fenced: that is for a person to decide.
+/// Revoking can cause fencing, so the operator must confirm it.
 pub(crate) fn revoke_needs_force(id: &str) -> Failure {
     Failure::new(
         CrmExit::INSUFFICIENT_PRIV,
@@ -61,7 +62,7 @@ pub(crate) fn revoke_needs_force(id: &str) -> Failure {
     ))
 }
 
-/// Change its attributes. To grant or to revoke one has to be meant (`force`).
+/// Changes a ticket's attributes. Granting or revoking requires `force`.
 pub(crate) fn change(
     access: &mut dyn Access,
     id: &str,

@@ -1,4 +1,4 @@
-//! Waiting until the cluster has done what a change asks of it.
+//! Waits for the cluster to become idle after a change.
 
 use std::time::Duration;
 
@@ -14,13 +14,14 @@ use crate::{
     terms::CrmExit,
 };
 
-/// Between two looks.
+/// Polling interval.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// After so many milliseconds, and again and again, it is asked whether waiting is any use.
+/// Interval between checks for actions that repeat without effect, in milliseconds.
 const DOUBT_MS: u64 = 5_000;
 
-/// Wait until the daemon answers, which may have been started just now, and then until nothing is left to do.
+/// Waits until the daemon, which may just have started, responds, and then until the cluster is
+/// idle.
 pub(crate) fn ready(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
     let end = Mono::now().plus(seconds * 1000);
     let mut waiting = Waiting::begin();
@@ -36,10 +37,10 @@ pub(crate) fn ready(access: &mut dyn Access, seconds: u64) -> Result<(), Failure
     }
 }
 
-/// Wait until a plan made from the CIB has nothing left to do. Offline there is nobody who would do it.
+/// Waits until a transition computed from the CIB is empty. Returns immediately when offline.
 ///
 /// # Errors
-/// Fails when the time is over, and when the cluster does the same again and again and nothing comes of it.
+/// Fails on timeout, or if the cluster keeps repeating actions without effect.
 pub(crate) fn idle(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
     if !access.live() {
         return Ok(());
@@ -75,9 +76,10 @@ pub(crate) fn idle(access: &mut dyn Access, seconds: u64) -> Result<(), Failure>
     }
 }
 
-/// A plan that comes back as it was is carried out again after pauses of up to a quarter of an hour: nobody waits for that.
+/// Fails if actions repeat without effect. An unchanged transition is retried with a backoff of up
+/// to 15 minutes, which is too long to wait for.
 fn is_of_use(access: &mut dyn Access) -> Result<(), Failure> {
-    // Who may not ask goes on waiting.
+    // A user who may not request the reports keeps waiting.
     let Ok(nodes) = cluster::reports(access, CheckupRequest::default()) else {
         return Ok(());
     };
@@ -103,7 +105,7 @@ mod tests {
         xml::Element,
     };
 
-    /// A cluster of two nodes, whose second one coordinates, and does this in vain.
+    /// A mock two-node cluster whose second node is DC and repeats these actions without effect.
     struct Two(Vec<String>);
 
     impl Access for Two {
@@ -132,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_what_is_done_in_vain() {
+    fn wait_fails_when_actions_repeat_without_effect() {
         let of = |deeds: &[&str]| {
             let deeds = deeds.iter().map(ToString::to_string).collect();
             is_of_use(&mut Two(deeds))

@@ -1,4 +1,4 @@
-//! What brings people here from other programs.
+//! Arguments of the commands for migrating from Pacemaker or keepalived.
 
 use clap::Args;
 
@@ -26,19 +26,19 @@ pub struct Import {
     /// Files to read; - is standard input
     #[arg(required = true, value_name = "[NODE=]FILE")]
     pub files: Vec<String>,
-    /// Kind of the files, if it can't be told from their content
+    /// File type, if it cannot be detected from the content
     #[arg(long, value_enum)]
     pub kind: Option<Kind>,
-    /// Speak VRRP, as long as some of these machines still run keepalived
+    /// Use VRRP while some of these hosts still run keepalived
     #[arg(long)]
     pub mixed: bool,
-    /// Load the result into the cluster, after showing what will be done
+    /// Show the planned actions, then load the result into the cluster
     #[arg(long)]
     pub apply: bool,
     /// Print the configuration without notes
     #[arg(short, long)]
     pub quiet: bool,
-    /// How it is committed
+    /// Commit options
     #[command(flatten)]
     pub how: Committing,
 }
@@ -56,10 +56,11 @@ pub struct Import {
         systole watch --folder /var/lib/pacemaker/pengine --once --json\n  systole watch --command '/usr/sbin/cibadmin --query --local'"
 )]
 pub struct Watch {
-    /// Read the CIB from this file, again and again
+    /// Poll this file for the CIB
     #[arg(long, group = "source", value_name = "CIB")]
     pub file: Option<std::path::PathBuf>,
-    /// Read saved inputs (pe-input-N.bz2, cib.xml) from this folder, oldest first, and new ones as they come
+    /// Read saved inputs (pe-input-N.bz2, cib.xml) from this directory, oldest first, then new ones
+    /// as they appear
     #[arg(long, group = "source", value_name = "DIR")]
     pub folder: Option<std::path::PathBuf>,
     /// Run this command to get the CIB
@@ -70,22 +71,23 @@ pub struct Watch {
         default_value = "/usr/sbin/cibadmin --query"
     )]
     pub command: String,
-    /// Where Pacemaker's own crm_simulate is; without it, /usr/sbin/crm_simulate if that is Pacemaker's
+    /// Path of Pacemaker's crm_simulate (default: /usr/sbin/crm_simulate, if it is Pacemaker's)
     #[arg(long, value_name = "PROGRAM", conflicts_with = "no_peer")]
     pub peer: Option<std::path::PathBuf>,
-    /// Compare with what the cluster does next, even if crm_simulate is installed
+    /// Compare with the cluster's next actions, even if crm_simulate is installed
     #[arg(long)]
     pub no_peer: bool,
-    /// Compare placement scores, too
+    /// Also compare placement scores
     #[arg(long)]
     pub scores: bool,
-    /// Compare once (with --folder: each file that is there); the exit code tells whether decisions differ
+    /// Compare once (with --folder: each existing file); the exit code shows whether decisions
+    /// differ
     #[arg(long)]
     pub once: bool,
-    /// Seconds between two looks
+    /// Polling interval in seconds
     #[arg(short, long, default_value_t = 5.0)]
     pub interval: f64,
-    /// Print one JSON object on each line
+    /// Print one JSON object per line
     #[arg(long)]
     pub json: bool,
 }

@@ -1,10 +1,10 @@
-//! `crm cluster`: the cluster as a whole, its members and how they reach each other.
+//! Arguments of `crm cluster`: cluster-wide operations, membership and addresses.
 
 use clap::Subcommand;
 
 use super::{Passed, Vouching};
 
-/// The cluster as a whole: found it, join it, leave it
+/// Cluster: create, join, leave
 #[derive(Debug, Subcommand)]
 pub enum Cluster {
     /// Show members, leader, quorum and network paths
@@ -14,16 +14,16 @@ pub enum Cluster {
         #[arg(long)]
         json: bool,
     },
-    /// Found a cluster on this machine; systole init --help lists the options
+    /// Create a cluster on this host; systole init --help lists the options
     #[command(after_help = "Example:\n  crm cluster init --name host1 --address 192.0.2.11")]
     Init(Passed),
-    /// Make this machine a node of a cluster; systole join --help lists the options
+    /// Join this host to a cluster; systole join --help lists the options
     #[command(
         alias = "add",
         after_help = "Example:\n  crm cluster join --name host2 --address 192.0.2.12 TOKEN"
     )]
     Join(Passed),
-    /// Print a token with which one machine can join
+    /// Print a join token for one host
     #[command(after_help = "Example:\n  crm cluster token")]
     Token(Passed),
     /// Remove a node from the cluster
@@ -31,11 +31,11 @@ pub enum Cluster {
     Remove {
         /// The node
         node: String,
-        /// What happens before it
+        /// Preview and confirmation options
         #[command(flatten)]
         how: Vouching,
     },
-    /// Give a node another role
+    /// Change the role of a node
     #[command(after_help = "Example:\n  crm cluster role node3 witness")]
     Role {
         /// The node
@@ -44,7 +44,7 @@ pub enum Cluster {
         #[arg(value_parser = ["voter", "learner", "witness"])]
         role: String,
     },
-    /// Change the addresses of a node: one for each network, the preferred one first
+    /// Change the addresses of a node: one per network, the preferred one first
     #[command(
         name = "set-address",
         after_help = "The node listens at the new addresses at once, without a restart, and at the old ones for half a minute more.\n\nExamples:\n  crm cluster set-address node1 192.0.2.11 198.51.100.11\n  crm cluster set-address node1 192.0.2.11:5405"
@@ -55,26 +55,26 @@ pub enum Cluster {
         /// All addresses of the node from now on, each as ADDRESS[:PORT]
         #[arg(required = true)]
         addresses: Vec<String>,
-        /// Do it even if the node can't be asked whether it has these addresses
+        /// Proceed even if the node cannot be reached to verify the addresses
         #[arg(long)]
         force: bool,
     },
-    /// Give a running node a new key and certificate; the old ones are refused afterwards
+    /// Replace the key and certificate of a running node; the old ones are rejected afterwards
     #[command(
         name = "rotate-certificate",
         after_help = "Nodes also do it by themselves, when a third of a certificate's time is left (option certificate-days).\n\nExamples:\n  crm cluster rotate-certificate\n  crm cluster rotate-certificate node2\n  crm cluster rotate-certificate --all\n  crm cluster rotate-certificate --authority"
     )]
     RotateCertificate {
-        /// Node; without it, this node
+        /// Node (default: this node)
         node: Option<String>,
-        /// Do it for all nodes, one after the other
+        /// Rotate on all nodes, one at a time
         #[arg(long, conflicts_with = "node")]
         all: bool,
-        /// Replace the cluster's authority, and with it the certificates of all nodes
+        /// Replace the cluster CA and the certificates of all nodes
         #[arg(long, conflicts_with_all = ["node", "all"])]
         authority: bool,
     },
-    /// Let one of two nodes go on alone after it has fenced the other (no witness needed)
+    /// Let one of two nodes continue alone after fencing the other (no witness needed)
     #[command(
         name = "two-node",
         after_help = "Examples:\n  crm cluster two-node on\n  crm cluster two-node off"
@@ -84,7 +84,7 @@ pub enum Cluster {
         #[arg(value_parser = ["on", "off"])]
         mode: String,
     },
-    /// Vouch that the other of two nodes is off, and did not go on alone
+    /// Confirm that the peer in a two-node cluster is powered off and did not continue alone
     #[command(
         name = "confirm-off",
         after_help = "Example:\n  crm cluster confirm-off node2"
@@ -92,76 +92,76 @@ pub enum Cluster {
     ConfirmOff {
         /// The node
         node: String,
-        /// What happens before it
+        /// Preview and confirmation options
         #[command(flatten)]
         how: Vouching,
     },
-    /// Have the leader hand over to another node
+    /// Transfer leadership to another node
     #[command(
         name = "step-down",
         after_help = "Examples:\n  crm cluster step-down\n  crm cluster step-down node2"
     )]
     StepDown {
-        /// The new leader; without it, the cluster chooses
+        /// The new leader (default: chosen by the cluster)
         node: Option<String>,
     },
     /// Stop the daemon on this node, after moving its resources away
     #[command(after_help = "Example:\n  crm cluster stop")]
     Stop,
-    /// List changes of the configuration: who, when, with which tool
+    /// List configuration changes with author, time and tool
     #[command(after_help = "Example:\n  crm cluster log -n 5")]
     Log {
-        /// How many changes to show
+        /// Number of changes to show
         #[arg(short = 'n', long, default_value_t = 20)]
         last: usize,
     },
-    /// Show one change of the configuration
+    /// Show one configuration change
     #[command(after_help = "Example:\n  crm cluster show 17")]
     Show {
-        /// Number of the change, as crm cluster log shows it
+        /// Change number, as shown by crm cluster log
         number: u64,
     },
-    /// Wait until the cluster has nothing left to do
+    /// Wait until the cluster is idle
     #[command(
         alias = "wait_for_startup",
         after_help = "Example:\n  crm cluster wait 30"
     )]
     Wait {
-        /// How many seconds to wait at most
+        /// Timeout in seconds
         #[arg(default_value_t = 60)]
         seconds: u64,
     },
-    /// Find problems that do no harm yet; the same as crm doctor
+    /// Check the cluster for latent problems; same as crm doctor
     #[command(after_help = "Example:\n  crm cluster health")]
     Health,
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Start(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Restart(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Enable(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Disable(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Copy(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Diff(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Run(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Rename(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true, name = "crash_test")]
     CrashTest(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(
         hide = true,
         name = "geo_init",

@@ -1,13 +1,13 @@
-//! `crm configure`: what is said of the configuration and its objects.
+//! Arguments of `crm configure`: commands on the configuration and its objects.
 
 use clap::{Args, Subcommand};
 
 use super::{Cib, Committing, Passed, Undo};
 
-/// Words of an object; the crm shell's own language.
+/// An object definition in crm shell syntax.
 #[derive(Debug, Args)]
 pub struct Words {
-    /// What to configure, written as in the examples below
+    /// The definition, as in the examples below
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
     pub words: Vec<String>,
 }
@@ -15,12 +15,12 @@ pub struct Words {
 /// Show and change the configuration
 #[derive(Debug, Subcommand)]
 pub enum Configure {
-    /// Show the configuration, or some objects of it
+    /// Show the configuration or selected objects
     #[command(
         after_help = "Examples:\n  crm configure show\n  crm configure show vip web\n  crm configure show type:primitive\n  crm configure show xml vip"
     )]
     Show {
-        /// Ids, type:KIND, tag:TAG or changed; without any, everything. Begin with xml to see XML
+        /// Ids, type:KIND, tag:TAG or changed (default: everything). Start with xml for XML output
         words: Vec<String>,
     },
     /// Add a resource
@@ -55,40 +55,40 @@ pub enum Configure {
         after_help = "Example:\n  crm configure bundle httpd docker image=pcmk:http replicas=2 network ip-range-start=10.0.0.20 port-mapping port=80 primitive web"
     )]
     Bundle(Words),
-    /// Say where a resource may, must or must not run
+    /// Add a location constraint: where a resource may, must or must not run
     #[command(
         after_help = "location ID RESOURCE|/PATTERN/|{ RESOURCES } [role=ROLE] [resource-discovery=always|never|exclusive] {SCORE: NODE | rule [SCORE:] EXPRESSION ...}\n\nExamples:\n  crm configure location near vip 100: node1\n  crm configure location never web -inf: node3\n  crm configure location net vip rule -inf: not_defined pingd or pingd lte 0"
     )]
     Location(Words),
-    /// Say what runs together, or apart
+    /// Add a colocation constraint: which resources run together or apart
     #[command(
         alias = "collocation",
         after_help = "colocation ID SCORE: RESOURCE[:ROLE] WITH[:ROLE]\n\nExamples:\n  crm configure colocation together inf: vip web\n  crm configure colocation apart -inf: db1 db2\n  crm configure colocation on-primary inf: vip db-clone:Promoted"
     )]
     Colocation(Words),
-    /// Say what starts before what
+    /// Add an ordering constraint: which resource starts first
     #[command(
         after_help = "order ID [Mandatory:|Optional:|Serialize:] FIRST[:ACTION] THEN[:ACTION] [symmetrical=false]\n\nExamples:\n  crm configure order fs-first Mandatory: fs db\n  crm configure order sets Mandatory: ( a b ) c"
     )]
     Order(Words),
-    /// Tie resources to a ticket
+    /// Make resources depend on a ticket
     #[command(
         name = "rsc_ticket",
         after_help = "Example:\n  crm configure rsc_ticket site ticketA: service loss-policy=stop"
     )]
     RscTicket(Words),
-    /// Set cluster options, or delete them
+    /// Set or delete cluster options
     #[command(
         after_help = "property NAME=VALUE ...\n\nWithout a value, the option is deleted, and its default is in force again.\n\nExamples:\n  crm configure property no-quorum-policy=freeze\n  crm configure property maintenance-mode=true\n  crm configure property maintenance-mode=          (deletes it)"
     )]
     Property(Words),
-    /// Set defaults of resources, or delete them
+    /// Set or delete resource defaults
     #[command(
         name = "rsc_defaults",
         after_help = "Examples:\n  crm configure rsc_defaults resource-stickiness=100 migration-threshold=3\n  crm configure rsc_defaults migration-threshold=          (deletes it)"
     )]
     RscDefaults(Words),
-    /// Set defaults of operations, or delete them
+    /// Set or delete operation defaults
     #[command(
         name = "op_defaults",
         after_help = "Examples:\n  crm configure op_defaults timeout=60s\n  crm configure op_defaults timeout=          (deletes it)"
@@ -99,33 +99,33 @@ pub enum Configure {
         after_help = "Example:\n  crm configure node node1 attributes rack=a utilization cpu=8"
     )]
     Node(Words),
-    /// Say which devices fence which node, in which order
+    /// Define which devices fence each node, and in which order
     #[command(
         name = "fencing_topology",
         after_help = "Example:\n  crm configure fencing_topology node1: ipmi1 pdu1,pdu2 node2: ipmi2"
     )]
     FencingTopology(Words),
-    /// Name a set of objects
+    /// Add a tag: a named set of objects
     #[command(after_help = "Example:\n  crm configure tag databases db1 db2")]
     Tag(Words),
-    /// Define a role: what its users may read and write
+    /// Define an ACL role: what its users may read and write
     #[command(
         after_help = "Example:\n  crm configure role operator write meta:vip:target-role read status"
     )]
     Role(Words),
-    /// Give roles to a user
+    /// Assign roles to a user
     #[command(
         name = "acl_target",
         after_help = "Example:\n  crm configure acl_target alice operator"
     )]
     AclTarget(Words),
-    /// Give roles to a group of users
+    /// Assign roles to a group of users
     #[command(
         name = "acl_group",
         after_help = "Example:\n  crm configure acl_group operators operator"
     )]
     AclGroup(Words),
-    /// Add an alert: a program that the cluster runs at events
+    /// Add an alert: a program that the cluster runs on events
     #[command(
         after_help = "Example:\n  crm configure alert mail /var/lib/systole/agents/alert/alert_mail to admin@example.com"
     )]
@@ -135,7 +135,7 @@ pub enum Configure {
         after_help = "Example:\n  crm configure xml '<primitive id=\"p\" class=\"ocf\" provider=\"heartbeat\" type=\"Dummy\"/>'"
     )]
     Xml(Words),
-    /// Delete objects, and the constraints about them
+    /// Delete objects and the constraints that refer to them
     #[command(
         alias = "remove",
         alias = "rm",
@@ -146,15 +146,15 @@ pub enum Configure {
         #[arg(required = true)]
         ids: Vec<String>,
     },
-    /// Give an object another id
+    /// Rename an object
     #[command(after_help = "Example:\n  crm configure rename vip vip-web")]
     Rename {
-        /// Its present id
+        /// The current id
         old: String,
-        /// Its new id
+        /// The new id
         new: String,
     },
-    /// Add members to a group or take them out
+    /// Add or remove group members
     #[command(
         after_help = "Examples:\n  crm configure modgroup service add db after fs\n  crm configure modgroup service remove db"
     )]
@@ -166,10 +166,10 @@ pub enum Configure {
         how: String,
         /// The resource
         member: String,
-        /// Its place in the group: before MEMBER or after MEMBER
+        /// Position in the group: before MEMBER or after MEMBER
         place: Vec<String>,
     },
-    /// Read objects from a file
+    /// Load objects from a file
     #[command(
         after_help = "update adds the file's objects, or replaces those of the same id.\nreplace (or push) also deletes all that the file does not have.\n\nExamples:\n  crm configure load update web.crm\n  crm configure load replace - < everything.crm\n  crm configure load xml update cib.xml"
     )]
@@ -177,11 +177,11 @@ pub enum Configure {
         /// [xml] update|replace|push FILE; - is standard input
         #[arg(required = true)]
         words: Vec<String>,
-        /// How it is committed
+        /// Commit options
         #[command(flatten)]
         how: Committing,
     },
-    /// Write the configuration, or some objects of it, to a file
+    /// Save the configuration or selected objects to a file
     #[command(
         after_help = "Examples:\n  crm configure save everything.crm\n  crm configure save xml cib.xml\n  crm configure save - vip"
     )]
@@ -193,7 +193,7 @@ pub enum Configure {
     /// Change objects in an editor ($EDITOR)
     #[command(after_help = "Example:\n  crm configure edit vip")]
     Edit {
-        /// Ids of the objects; without any, everything
+        /// Object ids (default: all)
         ids: Vec<String>,
     },
     /// Check the configuration
@@ -205,16 +205,16 @@ pub enum Configure {
             Examples:\n  crm configure erase\n  crm configure erase --dry-run\n  crm -F configure erase"
     )]
     Erase {
-        /// How it is committed
+        /// Commit options
         #[command(flatten)]
         how: Committing,
     },
-    /// Show changes that are not committed yet
+    /// Show uncommitted changes
     #[command(
         after_help = "Example:\n  crm configure diff          (at a prompt: what commit would do)"
     )]
     Diff,
-    /// Commit pending changes: the cluster acts on them
+    /// Commit pending changes to the cluster
     #[command(
         after_help = "At a prompt, it first shows what will be done, and asks.\n\n\
         Examples:\n  crm configure commit                        (at a prompt, or in a file of commands)\n  \
@@ -223,30 +223,30 @@ pub enum Configure {
     )]
     Commit {
         /// force: commit even if there are warnings
-        // Not named `force`: clap would take it for the option that every command has.
+        // Not named `force`: clap would confuse it with the global option.
         #[arg(value_parser = ["force"], value_name = "FORCE")]
         forced: Option<String>,
-        /// How it is committed
+        /// Commit options
         #[command(flatten)]
         how: Committing,
     },
     /// Keep a change that was committed with --confirm-within
     #[command(after_help = "Example:\n  crm configure confirm")]
     Confirm,
-    /// Undo a change that was committed with --confirm-within now, before its time is up
+    /// Immediately roll back a change that was committed with --confirm-within
     #[command(after_help = "Example:\n  crm configure revert")]
     Revert,
-    /// Take back the last change that was committed; the same as crm undo
+    /// Roll back the last committed change; same as crm undo
     Undo(Undo),
-    /// Drop pending changes and read the configuration again
+    /// Discard pending changes and reload the configuration
     #[command(
         after_help = "Example:\n  crm configure refresh       (at a prompt: what others changed meanwhile)"
     )]
     Refresh,
-    /// Rewrite the configuration for the newest schema
+    /// Upgrade the configuration to the latest schema
     #[command(after_help = "Example:\n  crm configure upgrade force")]
     Upgrade {
-        /// force: accepted, as crmsh wants it
+        /// force: accepted for compatibility with crmsh
         how: Option<String>,
     },
     /// Show what the cluster would do if pending changes were committed
@@ -276,7 +276,7 @@ pub enum Configure {
         /// The new value
         value: String,
     },
-    /// Set the timeouts of operations to those that their agents recommend
+    /// Set operation timeouts to the values that the agents recommend
     #[command(
         name = "default-timeouts",
         alias = "default_timeouts",
@@ -297,7 +297,7 @@ pub enum Configure {
         /// INTERVAL[:TIMEOUT]
         times: String,
     },
-    /// Show the schema of the configuration, or change to another one
+    /// Show or change the configuration schema
     #[command(
         after_help = "Examples:\n  crm configure schema\n  crm configure schema pacemaker-3.9"
     )]
@@ -310,12 +310,12 @@ pub enum Configure {
         after_help = "Example:\n  crm configure filter \"sed 's/timeout=20s/timeout=30s/'\" vip"
     )]
     Filter {
-        /// Program and arguments, as one word for a shell
+        /// Shell command line, as a single argument
         program: String,
-        /// Ids of the objects; without any, everything
+        /// Object ids (default: all)
         ids: Vec<String>,
     },
-    /// Draw what the cluster would do after a commit (SVG, or for Graphviz)
+    /// Draw the transition that a commit would cause (SVG or Graphviz)
     #[command(
         after_help = "Examples:\n  crm configure graph plan.svg\n  crm configure graph dot plan.dot"
     )]
@@ -323,7 +323,7 @@ pub enum Configure {
         /// [dot] [FILE [svg|dot]]; without FILE, standard output
         words: Vec<String>,
     },
-    /// Have a resource's agent check its parameters
+    /// Validate a resource's parameters with its agent
     #[command(
         name = "validate-all",
         alias = "validate_all",
@@ -333,25 +333,25 @@ pub enum Configure {
         /// The resource
         id: String,
     },
-    /// Earlier versions and copies of the configuration; the same as crm cib
+    /// Configuration history and shadow CIBs; same as crm cib
     #[command(
         after_help = "Examples:\n  crm configure cib new test\n  crm configure cib commit test"
     )]
     Cib {
-        /// What to do
+        /// The subcommand
         #[command(subcommand)]
         command: Cib,
     },
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Rsctest(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     User(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Template(Passed),
-    /// A command of crmsh; run it to see what to use here instead
+    /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Cibstatus(Passed),
 }

@@ -1,11 +1,12 @@
-//! Levels that the crm shell has beside those of the configuration: agents, maintenance, sites, copies, transitions.
+//! Arguments of the other crm shell levels: agents, maintenance, sites, shadow CIBs and transition
+//! history.
 
 use clap::{Args, Subcommand};
 
-/// Agents: list them, and show what they do and which parameters they take
+/// Agents: list them, and show their descriptions and parameters
 #[derive(Debug, Subcommand)]
 pub enum Ra {
-    /// List the classes of agents, and the providers of OCF agents
+    /// List agent classes and OCF providers
     #[command(after_help = "Example:\n  crm ra classes")]
     Classes,
     /// List the agents of a class
@@ -13,7 +14,7 @@ pub enum Ra {
     List {
         /// ocf, stonith, systemd, lsb or service
         class: String,
-        /// List only those of this provider
+        /// List only the agents of this provider
         provider: Option<String>,
     },
     /// List the providers of an OCF agent
@@ -34,7 +35,7 @@ pub enum Ra {
         /// CLASS:PROVIDER:TYPE, CLASS:TYPE or TYPE
         agent: String,
     },
-    /// Have an agent check parameters
+    /// Validate parameters with an agent
     #[command(after_help = "Example:\n  crm ra validate ocf:heartbeat:IPaddr2 ip=192.0.2.10")]
     Validate {
         /// CLASS:PROVIDER:TYPE or CLASS:TYPE
@@ -44,19 +45,19 @@ pub enum Ra {
     },
 }
 
-/// Maintenance: the cluster leaves all resources, or one, alone for a while
+/// Maintenance: temporarily stop managing one or all resources
 #[derive(Debug, Subcommand)]
 pub enum Maintenance {
-    /// Have the cluster leave all resources, or one, alone
+    /// Stop managing one or all resources
     #[command(after_help = "Examples:\n  crm maintenance on\n  crm maintenance on vip")]
     On {
-        /// Resource; without it, all resources
+        /// Resource (default: all)
         id: Option<String>,
     },
-    /// End maintenance: the cluster takes care of them again
+    /// End maintenance and resume managing the resources
     #[command(after_help = "Examples:\n  crm maintenance off\n  crm maintenance off vip")]
     Off {
-        /// Resource; without it, all resources
+        /// Resource (default: all)
         id: Option<String>,
     },
     /// Run an action of a resource's agent on this node, while the resource is in maintenance
@@ -70,15 +71,15 @@ pub enum Maintenance {
     },
 }
 
-/// Tickets: which site may run what
+/// Tickets: control which site may run which resources
 #[derive(Debug, Subcommand)]
 pub enum Site {
-    /// Show a ticket, or change it
+    /// Show or change a ticket
     #[command(
         after_help = "Examples:\n  crm site ticket show ticketA\n  crm -F site ticket grant ticketA\n  crm site ticket standby ticketA"
     )]
     Ticket {
-        /// What to do
+        /// The operation
         #[arg(value_parser = ["grant", "revoke", "delete", "standby", "activate", "show", "time"])]
         what: String,
         /// The ticket
@@ -91,12 +92,12 @@ pub enum Site {
 pub struct Secret {
     /// The resource
     pub id: String,
-    /// What to do
+    /// The operation
     #[arg(value_parser = ["set", "stash", "unstash", "delete", "show", "check"])]
     pub what: String,
     /// The parameter
     pub param: String,
-    /// Its value, for set
+    /// The value, for set
     pub value: Option<String>,
 }
 
@@ -105,11 +106,12 @@ pub struct Secret {
 pub struct Trace {
     /// The resource
     pub id: String,
-    /// Operation (probe is a monitor that is run once); without it, start, stop and all that are configured
+    /// Operation (probe means a one-time monitor); default: start, stop and all configured
+    /// operations
     pub op: Option<String>,
     /// Interval, if the operation has several
     pub interval: Option<String>,
-    /// Folder for the traces; without it, /var/lib/heartbeat/trace_ra
+    /// Directory for the traces (default: /var/lib/heartbeat/trace_ra)
     pub folder: Option<String>,
 }
 
@@ -122,10 +124,10 @@ pub struct Trace {
     after_help = "Each transition is kept on the node that was the coordinator then, and all are listed; those of other nodes have their node in front.\nIts file is pe-input-NUMBER.bz2, or pe-warn- or pe-error- when something was wrong.\nThe options pe-input-series-max, pe-warn-series-max and pe-error-series-max say how many are kept.\n\nExamples:\n  crm history\n  crm history --last 50 --json\n  crm explain --transition 7\n  crm explain --transition node2:7\n  systole simulate -R -x /var/lib/systole/pengine/pe-input-7.bz2"
 )]
 pub struct History {
-    /// What of them; a list of the newest, without
+    /// The subcommand; omit it to list the latest transitions
     #[command(subcommand)]
     pub command: Option<Past>,
-    /// How many to show, the newest ones
+    /// Number of latest transitions to show
     #[arg(short, long, default_value_t = 10)]
     pub last: usize,
     /// Print JSON
@@ -133,10 +135,10 @@ pub struct History {
     pub json: bool,
 }
 
-/// What of the transitions is to be shown.
+/// Subcommands of `crm history`.
 #[derive(Debug, Subcommand)]
 pub enum Past {
-    /// Show how many transitions are kept, and from when
+    /// Show the number and time range of the stored transitions
     #[command(after_help = "Example:\n  crm history info")]
     Info,
     /// Explain the newest transition
@@ -145,113 +147,115 @@ pub enum Past {
     /// List all transitions, the newest last
     #[command(after_help = "Example:\n  crm history transitions")]
     Transitions,
-    /// Explain the actions of a transition, show its log, or save what it began with
+    /// Explain the actions of a transition, show its log, or save its scheduler input
     #[command(
         after_help = "Examples:\n  crm history transition\n  crm history transition 7\n  crm history transition -1\n  crm history transition log 7\n  crm history transition tags\n  crm history transition save 7 before-the-failure\n  crm history transition showdot 7"
     )]
     Transition {
-        /// [log|tags|showdot|save] [NUMBER|pe-warn-NUMBER|-1] [NAME, for save]; without a number, the newest; -1 is the one before
+        /// [log|tags|showdot|save] [NUMBER|pe-warn-NUMBER|-1] [NAME, for save]; the default is the
+        /// latest transition, -1 is the previous one
         #[arg(allow_negative_numbers = true)]
         words: Vec<String>,
     },
     /// Draw a transition (SVG)
     #[command(after_help = "Example:\n  crm history graph 7 7.svg")]
     Graph {
-        /// Its number; without it, the newest; -1 is the one before
+        /// Transition number (default: the latest); -1 is the previous one
         #[arg(allow_negative_numbers = true)]
         input: Option<String>,
-        /// File to write; without it, standard output
+        /// Output file (default: standard output)
         file: Option<String>,
     },
-    /// Show the configuration, or the state, that a transition began with
+    /// Show the configuration or status at the start of a transition
     #[command(after_help = "Examples:\n  crm history show 7\n  crm history show 7 status")]
     Show {
-        /// Its number, -1 for the one before the newest, or live for the present
+        /// Transition number, -1 for the one before the latest, or live for the current state
         #[arg(allow_negative_numbers = true)]
         input: String,
         /// What to show
         #[arg(value_parser = ["status", "configuration"], default_value = "configuration")]
         what: String,
     },
-    /// Show what differs between the configurations of two transitions
+    /// Compare the configurations of two transitions
     #[command(
         alias = "wdiff",
         after_help = "Examples:\n  crm history diff 3 live\n  crm history diff -1 live"
     )]
     Diff {
-        /// Number of the first, or live for the present; -1 is the one before the newest
+        /// First transition number, or live for the current state; -1 is the one before the latest
         #[arg(allow_negative_numbers = true)]
         from: String,
-        /// Number of the second, or live
+        /// Second transition number, or live
         #[arg(allow_negative_numbers = true)]
         to: String,
     },
-    /// List the files in which the inputs of transitions are kept
+    /// List the scheduler input files
     #[command(after_help = "Example:\n  crm history peinputs")]
     Peinputs {
-        /// Numbers of transitions; without any, all
+        /// Transition numbers (default: all)
         #[arg(allow_negative_numbers = true)]
         inputs: Vec<String>,
     },
-    /// Show what was done with resources
+    /// Show the actions performed on resources
     #[command(after_help = "Example:\n  crm history resource vip")]
     Resource {
-        /// Their ids
+        /// Resource ids
         #[arg(required = true)]
         ids: Vec<String>,
     },
-    /// Show what was done on nodes, or to them
+    /// Show the actions that ran on nodes or targeted them
     #[command(after_help = "Example:\n  crm history node node1")]
     Node {
-        /// Their names
+        /// Node names
         #[arg(required = true)]
         names: Vec<String>,
     },
-    /// At a prompt: from now on, show only transitions of a given time
+    /// Interactive: limit later commands to the transitions in a time range
     #[command(
         alias = "timeframe",
         after_help = "Examples (at a prompt):\n  limit \"2026-11-27 10:00\" \"2026-11-27 12:00\"\n  limit \"2026-11-27 10:00\"\n  limit"
     )]
     Limit {
-        /// Beginning, in ISO 8601; without it, the limit ends
+        /// Start time, in ISO 8601; omit it to remove the limit
         from: Option<String>,
-        /// End, in ISO 8601; without it, now
+        /// End time, in ISO 8601 (default: now)
         to: Option<String>,
     },
-    /// At a prompt: from now on, hide what matches a regular expression
+    /// Interactive: hide later output that matches a regular expression
     #[command(
         after_help = "Examples (at a prompt):\n  exclude monitor\n  exclude\n  exclude clear"
     )]
     Exclude {
-        /// The expression, or clear to hide nothing; without it, show what is hidden
+        /// The expression, or clear to hide nothing; omit it to show the current filter
         pattern: Option<String>,
     },
-    /// At a prompt: set how many actions of each transition are shown
+    /// Interactive: set the number of actions shown per transition
     #[command(after_help = "Example (at a prompt):\n  detail 10")]
     Detail {
         /// Number of actions
         count: usize,
     },
-    /// Show what happened: changes, transitions, what agents did, fencing
+    /// Show the event log: configuration changes, transitions, agent actions and fencing
     #[command(
         alias = "events",
         after_help = "Examples:\n  crm history log\n  crm history log vip\n  crm history log node1 --last 20\n  crm history log 7            from transition 7 on"
     )]
     Log {
-        /// Nodes and resources, or the transition to begin with; without any, everything
+        /// Nodes and resources, or the first transition to show (default: everything)
         #[arg(allow_negative_numbers = true)]
         words: Vec<String>,
-        /// How many to show, the newest ones
+        /// Number of latest events to show
         #[arg(short, long, default_value_t = 100)]
         last: usize,
         /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Reads of the same files every time have nothing to refresh, select or keep
+    /// No effect: the same files are read every time, so there is nothing to refresh, select or
+    /// save
     #[command(hide = true, alias = "source", alias = "session", alias = "setnodes")]
     Refresh {
-        /// What was asked for
+        /// Ignored arguments
         words: Vec<String>,
     },
 }

@@ -1,9 +1,9 @@
-//! Commands of a level, described only when one of them is meant: to describe all commands of all levels takes longer than
-//! to do most of them.
+//! Lazily built subcommands. A level's commands are registered with clap only when that level is
+//! used, because building all of them takes longer than running most commands.
 
 use clap::{ArgMatches, Command, Error, FromArgMatches, Subcommand};
 
-/// A command of a level.
+/// A subcommand whose clap definition is built on demand.
 #[derive(Debug)]
 pub struct Later<C>(pub C);
 

@@ -1,49 +1,50 @@
-//! What operators have beside the crm shell's own words: changes looked at before they are made, and after.
+//! Arguments of the commands that extend crmsh: previewing changes, and reviewing them afterwards.
 
 use clap::{Args, Subcommand};
 
-/// How a change is committed.
+/// Options for committing a change.
 #[derive(Debug, Clone, Default, Args)]
 #[expect(
     clippy::struct_excessive_bools,
     reason = "independent switches of a command line"
 )]
 pub struct Committing {
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
-    /// Ask even without a terminal (the answer is read from standard input)
+    /// Ask for confirmation even without a terminal (reads the answer from standard input)
     #[arg(long, conflicts_with = "yes")]
     pub ask: bool,
-    /// Only show what would be done
+    /// Only show the planned actions
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-    /// Refuse the change if it has a risk: a service lost, a node fenced, ...
+    /// Reject the change if it is risky, e.g. if it stops a service or fences a node
     #[arg(long)]
     pub safe: bool,
-    /// Undo the change after this time (5m, 90s, ...), unless crm configure confirm comes first
+    /// Roll the change back after this time (5m, 90s, ...) unless crm configure confirm is run
+    /// first
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     pub confirm_within: Option<u64>,
-    /// Show what will be done as JSON
+    /// Print the planned actions as JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// What happens before somebody's word about a machine is passed on.
+/// Preview and confirmation options for commands that declare a node to be off.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Vouching {
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
-    /// Ask even without a terminal (the answer is read from standard input)
+    /// Ask for confirmation even without a terminal (reads the answer from standard input)
     #[arg(long, conflicts_with = "yes")]
     pub ask: bool,
-    /// Only show what would be done
+    /// Only show the planned actions
     #[arg(short = 'n', long)]
     pub dry_run: bool,
 }
 
-/// A time of at least a second, with a unit or as ISO 8601 writes it.
+/// Parses a duration of at least one second, with a unit or in ISO 8601 format.
 pub(crate) fn seconds(text: &str) -> Result<u64, String> {
     let iso = crate::terms::Duration::parse(text).map(|it| it.approximate_seconds());
     let plain = || {
@@ -63,7 +64,7 @@ pub(crate) fn seconds(text: &str) -> Result<u64, String> {
         The command first shows what will be done; at a terminal, it asks.\n\n\
         Examples:\n  crm undo\n  crm undo --dry-run\n  crm cib log                 all changes; crm cib rollback returns to any of them")]
 pub struct Undo {
-    /// How it is committed
+    /// Commit options
     #[command(flatten)]
     pub how: Committing,
 }
@@ -81,33 +82,33 @@ pub struct Apply {
     /// The file; - is standard input
     #[arg(short, long)]
     pub file: String,
-    /// How it is committed
+    /// Commit options
     #[command(flatten)]
     pub how: Committing,
 }
 
-/// Earlier versions of the configuration, and copies to try things on
+/// Configuration history and shadow CIBs
 #[derive(Debug, Subcommand)]
 pub enum Cib {
-    /// List changes of the configuration, the newest last
+    /// List configuration changes, newest last
     #[command(
         after_help = "Every node keeps the newest 500 changes, and for the newest 50 (at most 4 MiB) the whole configuration.\n\n\
         Examples:\n  crm cib log\n  crm cib log -n 3\n  crm cib log --json"
     )]
     Log {
-        /// How many to show, the newest ones
+        /// Number of latest changes to show
         #[arg(short = 'n', long, default_value_t = 20)]
         last: usize,
         /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Show one change: who, when, what
+    /// Show one change with its author, time and content
     #[command(
         after_help = "Examples:\n  crm cib show 17\n  crm cib show 17 --xml      the patch\n  crm cib show 17 --full     the whole configuration after it"
     )]
     Show {
-        /// Number of the change, as crm cib log shows it
+        /// Change number, as shown by crm cib log
         number: u64,
         /// Print an XML patch; with --full, the whole configuration as XML
         #[arg(long)]
@@ -119,83 +120,83 @@ pub enum Cib {
         #[arg(long, conflicts_with_all = ["xml", "full"])]
         json: bool,
     },
-    /// Show what differs between the configurations after two changes
+    /// Compare the configurations after two changes
     #[command(
         after_help = "Examples:\n  crm cib diff 12 17\n  crm cib diff 12            against what is in force\n  crm cib diff 12 17 --xml"
     )]
     Diff {
-        /// Number of the first change; without it, compare the copy in use with the cluster
+        /// First change number; omit it to compare the active shadow CIB with the cluster
         from: Option<u64>,
-        /// Number of the second change; without it, compare with the present configuration
+        /// Second change number (default: the current configuration)
         to: Option<u64>,
         /// Print an XML patch
         #[arg(long)]
         xml: bool,
     },
-    /// Make a copy of the configuration, and work on it
+    /// Create a shadow CIB and switch to it
     #[command(
         after_help = "At a prompt, later commands work on the copy, until cib use.\n\
         For other tools, name the copy in the environment variable CIB_shadow.\n\n\
         Examples:\n  crm cib new test\n  crm cib new test empty"
     )]
     New {
-        /// Name of the copy
+        /// Name of the shadow CIB
         name: String,
-        /// empty: begin with nothing; force: replace a copy that has this name
+        /// empty: start with an empty configuration; force: overwrite an existing shadow CIB
         words: Vec<String>,
     },
-    /// At a prompt: work on a copy, or on the cluster (live) again
+    /// Interactive: switch to a shadow CIB, or back to the cluster (live)
     #[command(after_help = "Examples (at a prompt):\n  cib use test\n  cib use live")]
     Use {
-        /// Copy to work on; without it, the cluster
+        /// Shadow CIB (default: the live cluster)
         name: Option<String>,
     },
-    /// Replace the cluster's configuration with that of a copy
+    /// Replace the cluster's configuration with that of a shadow CIB
     #[command(after_help = "Example:\n  crm cib commit test")]
     Commit {
-        /// Copy; without it, the one in use
+        /// Shadow CIB (default: the active one)
         name: Option<String>,
     },
-    /// Make a copy anew from the cluster's configuration
+    /// Reset a shadow CIB to the cluster's configuration
     #[command(after_help = "Example:\n  crm cib reset test")]
     Reset {
-        /// Copy; without it, the one in use
+        /// Shadow CIB (default: the active one)
         name: Option<String>,
     },
-    /// Delete copies
+    /// Delete shadow CIBs
     #[command(after_help = "Example:\n  crm cib delete test")]
     Delete {
-        /// The copies
+        /// Names of the shadow CIBs
         #[arg(required = true)]
         names: Vec<String>,
     },
-    /// List all copies
+    /// List shadow CIBs
     #[command(after_help = "Example:\n  crm cib list")]
     List,
-    /// Make a copy from what a transition began with, or from a file
+    /// Create a shadow CIB from a scheduler input or a file
     #[command(
         after_help = "Examples:\n  crm cib import 7\n  crm cib import /tmp/pe-warn-3.bz2 fault"
     )]
     Import {
-        /// Number of a transition, as crm history lists them, or a file
+        /// A transition number, as listed by crm history, or a file
         input: String,
-        /// The name of the copy
+        /// Name of the shadow CIB
         name: Option<String>,
     },
-    /// Go back to the configuration as it was after a change; the list of nodes stays
+    /// Roll back to the configuration after a given change, keeping the node list
     #[command(
         after_help = "Nodes that joined or left since stay as they are, and so does what agents and fence handlers wrote.\n\
         The command first shows what will be done; at a terminal, it asks.\n\n\
         Examples:\n  crm cib rollback 12\n  crm cib rollback 12 --dry-run\n  crm cib rollback 12 --yes --confirm-within 5m"
     )]
     Rollback {
-        /// Number of that change, as crm cib log shows it
+        /// Change number, as shown by crm cib log
         number: u64,
-        /// How it is committed
+        /// Commit options
         #[command(flatten)]
         how: Committing,
     },
-    /// Take back the last change of the configuration; the same as crm undo
+    /// Roll back the last configuration change; same as crm undo
     Undo(Undo),
 }
 
@@ -214,13 +215,13 @@ pub enum Cib {
         Examples:\n  crm drill --node n1\n  crm drill --all-single-failures --json\n  crm drill --site a\n  \
         crm drill --by rack --site r7\n  crm drill --node n1 --really\n  crm -F drill --node n1 --really --fence")]
 pub struct Drill {
-    /// Let this node fail
+    /// Simulate the failure of this node
     #[arg(long, group = "failure")]
     pub node: Option<String>,
-    /// Let each node that is online fail, one at a time
+    /// Simulate the failure of each online node in turn
     #[arg(long, group = "failure")]
     pub all_single_failures: bool,
-    /// Let all nodes of this site fail together
+    /// Simulate the failure of all nodes of this site
     #[arg(long, group = "failure")]
     pub site: Option<String>,
     /// The node attribute that names the site
@@ -234,19 +235,19 @@ pub struct Drill {
     /// Print JSON
     #[arg(long)]
     pub json: bool,
-    /// Try it for real: empty the node, and measure
+    /// Run the drill on the live cluster: drain the node and measure the times
     #[arg(long, requires = "node")]
     pub really: bool,
-    /// With --really: fence it instead of emptying it
+    /// With --really: fence the node instead of draining it
     #[arg(long, requires = "really")]
     pub fence: bool,
-    /// With --really: leave it in standby afterwards
+    /// With --really: leave the node in standby afterwards
     #[arg(long, requires = "really")]
     pub keep: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
-    /// Ask even without a terminal
+    /// Ask for confirmation even without a terminal
     #[arg(long, conflicts_with = "yes")]
     pub ask: bool,
 }

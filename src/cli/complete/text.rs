@@ -1,4 +1,5 @@
-//! The same in the midst of a configuration that somebody writes: what it names so far counts as if it were configured.
+//! Completion inside a configuration text being edited. Objects defined in the text count as
+//! configured.
 
 use crate::{
     cib::Cib,
@@ -7,16 +8,16 @@ use crate::{
 
 use super::{Candidate, EVERYWHERE, Names, Words, names_in};
 
-/// What may stand at a place of a text.
+/// The completions at a position in a text.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Offer {
-    /// Where the word begins that is being written.
+    /// Start offset of the word being completed.
     pub(crate) from: usize,
-    /// What it can become.
+    /// The candidates.
     pub(crate) words: Vec<Candidate>,
 }
 
-/// What may stand before this place, in statements of `crm configure`.
+/// Returns the completions at offset `at` in a text of `crm configure` statements.
 pub(crate) fn in_text(cib: &Cib, text: &str, at: usize) -> Offer {
     let written = &text[..at];
     let statement = begin(written);
@@ -26,7 +27,7 @@ pub(crate) fn in_text(cib: &Cib, text: &str, at: usize) -> Offer {
         from,
         words: Vec::new(),
     };
-    // Within quotes there is text of which nothing is known, and a comment is anybody's own.
+    // Offer nothing inside quotes or comments.
     let Ok(before) = statements(&written[statement..from]) else {
         return nothing;
     };
@@ -49,7 +50,7 @@ pub(crate) fn in_text(cib: &Cib, text: &str, at: usize) -> Offer {
     Offer { from, words }
 }
 
-/// Where the statement begins in which the text ends: a backslash joins lines.
+/// Returns the start offset of the last statement; a backslash joins lines.
 fn begin(text: &str) -> usize {
     let mut ends = text.rmatch_indices('\n').map(|(at, _)| at);
     let end = ends.find(|at| {
@@ -61,7 +62,7 @@ fn begin(text: &str) -> usize {
 }
 
 impl Names {
-    /// Those that a text gives, but for the word that is being written.
+    /// Adds the names that the text defines, except the word being typed.
     fn learn(&mut self, text: &str, at: usize) {
         let mut start = 0;
         for line in text.split_inclusive('\n') {
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_counts_as_configured() {
+    fn completes_names_defined_in_the_text() {
         let words = |text: &str| offered(text).1;
         assert_eq!(words("prim|"), ["primitive"]);
         assert_eq!(words("com|"), [""; 0], "no statement of a text");

@@ -1,34 +1,34 @@
-//! A word that may come next, with what is known of it: the same description that agents give of their parameters.
+//! A completion candidate, described with the same fields as an agent parameter.
 
 use serde::Serialize;
 
 use crate::xml::Element;
 
-/// What may be written next.
+/// A completion candidate.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Candidate {
-    /// What is written. Behind `=` and `:` it goes on.
+    /// The text to insert. If it ends in `=` or `:`, the word continues.
     pub(crate) text: String,
-    /// What it is for; empty if nobody says it.
+    /// A description; empty if there is none.
     pub(crate) help: String,
-    /// What holds without it.
+    /// The default value.
     pub(crate) default: Option<String>,
-    /// What a bare number counts: `s` or `%`.
+    /// The unit of a plain number: `s` or `%`.
     pub(crate) unit: Option<&'static str>,
-    /// All that its value can be; empty if that is no choice.
+    /// The allowed values; empty if the value is not an enumeration.
     pub(crate) values: Vec<String>,
-    /// It can't be left out.
+    /// Whether the parameter is required.
     pub(crate) required: bool,
 }
 
 impl Candidate {
-    /// One of which there is nothing to say.
+    /// Creates a candidate without a description.
     pub(super) fn bare(text: impl Into<String>) -> Self {
         Self::with(text, "")
     }
 
-    /// One that is for something.
+    /// Creates a candidate with a description.
     pub(super) fn with(text: impl Into<String>, help: &str) -> Self {
         Self {
             text: text.into(),
@@ -37,7 +37,7 @@ impl Candidate {
         }
     }
 
-    /// `name=`, as metadata describe it.
+    /// Creates a `name=` candidate from parameter metadata.
     pub(super) fn of_parameter(parameter: &Element) -> Option<Self> {
         let content = parameter.child("content");
         let kind = content.and_then(|it| it.get("type")).unwrap_or_default();
@@ -69,7 +69,7 @@ impl Candidate {
         })
     }
 
-    /// What it becomes with each value that it can have.
+    /// Returns a `name=value` candidate for each allowed value.
     pub(super) fn chosen(&self) -> impl Iterator<Item = Self> + '_ {
         self.values.iter().map(|value| Self {
             text: format!("{}{value}", self.text),

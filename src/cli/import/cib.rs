@@ -1,4 +1,5 @@
-//! A Pacemaker CIB. What is older than today's schema is brought to it; what the cluster finds out by itself is left out.
+//! Imports a Pacemaker CIB. Older schemas are upgraded, and values that the cluster determines
+//! itself are omitted.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use crate::xml::{self, Element, Limits};
 use super::note::{Broken, Place};
 use super::{Source, draft::Draft, options as before, plugins};
 
-/// Options that a cluster sets by itself.
+/// Options that the cluster sets automatically.
 const OWN: &[&str] = &[
     "dc-version",
     "cluster-infrastructure",
@@ -29,7 +30,7 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
     let old = readable(whole);
     let mut new = old.clone();
     if old.has("validate-with") {
-        // rules/input §3.1: what is older is brought to the newest schema.
+        // rules/input §3.1: older CIBs are upgraded to the latest schema.
         let refused = |violation: crate::cib::Violation| {
             Broken::new(file, violation.line, violation.problem)
                 .cure("bring it to a newer schema first: cibadmin --upgrade --force")
@@ -62,7 +63,7 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
     objects(configuration, file, draft)
 }
 
-/// A whole CIB, whatever part of one was given.
+/// Wraps a CIB fragment into a complete CIB.
 fn whole(root: Element, file: &str) -> Result<Element, Broken> {
     if root.is("cib") {
         return Ok(root);
@@ -84,7 +85,8 @@ fn whole(root: Element, file: &str) -> Result<Element, Broken> {
     Ok(cib.with_child(Element::new("configuration").with_child(section)))
 }
 
-/// A CIB as people have it: shells save it without its status, and pacemaker-1.1 was 1.2 before it had a number.
+/// Normalizes CIBs found in practice: shells save them without a status section, and pacemaker-1.1
+/// was the development name of 1.2.
 fn readable(mut cib: Element) -> Element {
     if cib.get("validate-with") == Some("pacemaker-1.1") {
         cib.set("validate-with", "pacemaker-1.2");
@@ -95,7 +97,7 @@ fn readable(mut cib: Element) -> Element {
     cib
 }
 
-/// What became of each object as it was written.
+/// Adds a note for each original object.
 fn told(old: &Element, new: &Element, file: &str, draft: &mut Draft) {
     let schema = old.get("validate-with").unwrap_or(SCHEMA);
     let mut ids: BTreeMap<&str, &Element> = BTreeMap::new();

@@ -1,15 +1,16 @@
-//! `corosync.conf`: sections in braces with lines `key: value`. Little of it becomes configuration of resources; most of
-//! it becomes words of `systole init` and `join`, or is what our nodes do anyway.
+//! Imports `corosync.conf`, which consists of sections in braces with `key: value` lines. Little of
+//! it becomes resource configuration; most becomes arguments of `systole init` and `join`, or is
+//! the default behaviour.
 
 use std::net::IpAddr;
 
 use super::note::{Broken, Place};
 use super::{Source, draft::Draft};
 
-/// Sections within each other that are still read.
+/// Maximum section nesting depth.
 const DEPTH: usize = 16;
 
-/// The port that nodes use when none is named.
+/// The default cluster port.
 const PORT: &str = "5405";
 
 #[derive(Debug, Default)]
@@ -135,7 +136,7 @@ fn parse(text: &str, file: &str) -> Result<Section, Broken> {
 
 struct Node {
     at: Place,
-    /// Nothing if no file says it: then the host's own.
+    /// `None` if no file names the node; its host name is then used.
     name: Option<String>,
     addresses: Vec<String>,
 }
@@ -156,11 +157,11 @@ fn one_node(node: &Section, file: &str, draft: &mut Draft) -> Result<Node, Broke
     };
     let address = first.parse::<IpAddr>().ok();
     let number = node.get("nodeid").map(str::to_owned).or(match address {
-        // Without a number corosync takes the address for one.
+        // Without a node id, corosync derives one from the address.
         Some(IpAddr::V4(ip)) => Some(u32::from(ip).to_string()),
         _ => None,
     });
-    // Constraints name nodes as the CIB does.
+    // Prefer the name in the CIB, since constraints refer to it.
     let known = number.as_ref().and_then(|number| draft.name_of(number));
     let given = node.get("name").or((address.is_none()).then_some(*first));
     let name = known.or(given).map(str::to_owned);
@@ -216,14 +217,14 @@ fn one_node(node: &Section, file: &str, draft: &mut Draft) -> Result<Node, Broke
     })
 }
 
-/// The line that lets a node in.
+/// Returns the command line that joins a node.
 pub(super) fn join(name: &str, address: &str) -> String {
     format!(
         "systole join --name {name} --address {address} TOKEN   # the token with: systole token"
     )
 }
 
-/// One node founds the cluster, the others join it.
+/// Adds the setup steps: the first node creates the cluster, and the others join it.
 fn founding(nodes: &[Node], cluster: Option<&str>, port: &str, draft: &mut Draft) {
     let at_port = |address: &String| match address.contains(':') {
         true => format!("[{address}]:{port}"),
@@ -357,7 +358,8 @@ fn totem(totem: &Section, file: &str, draft: &mut Draft) -> Result<(), Broken> {
     Ok(())
 }
 
-/// Corosync's token is 1 s or 3 s unless somebody has a reason.
+/// Maps a token timeout to a timing profile. Corosync's default is 1 s or 3 s, so other values are
+/// deliberate.
 fn profile(token_ms: u64) -> &'static str {
     match token_ms {
         0..=999 => "fast",
@@ -473,7 +475,7 @@ fn join_witness(host: &str) -> String {
     format!("systole join --name witness --address {host} TOKEN")
 }
 
-/// What is left in a section, besides sections that were looked at.
+/// Reports the remaining values and subsections of a section, except those in `looked_at`.
 fn others(section: &Section, looked_at: &[&str], file: &str, draft: &mut Draft) {
     for (line, key, value) in &section.values {
         let at = Place::new(file, *line);

@@ -1,4 +1,4 @@
-//! Files of the crm shell: statements of its language, perhaps with the commands around them that a script has.
+//! Imports crm shell files: configuration statements, possibly surrounded by script commands.
 
 use crate::language::{
     KEYWORDS, Place as Section, Statement, SyntaxError, parse_statement, statements,
@@ -7,7 +7,7 @@ use crate::language::{
 use super::note::{Broken, Place};
 use super::{Source, draft::Draft, options, plugins};
 
-/// Commands of a script that only move about, or write what is written here anyway.
+/// Script commands that only navigate, or commit what the import commits anyway.
 const AROUND: &[&str] = &[
     "commit", "verify", "end", "up", "cd", "bye", "exit", "quit", "back", "ptest", "show",
     "refresh",
@@ -71,7 +71,7 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
     Ok(())
 }
 
-/// Take `crm` and `configure` from the front of a line.
+/// Strips a leading `crm` and `configure` from a statement.
 fn unwrap(statement: &mut Statement, text: &str) {
     let front = statement
         .words
@@ -84,7 +84,7 @@ fn unwrap(statement: &mut Statement, text: &str) {
     let from = word.span.end;
     statement.words.drain(..front);
     if let Some(word) = statement.words.first() {
-        // What `xml` statements are read from begins behind their first word.
+        // `xml` statements are parsed from the text after their first word.
         let rest = text
             .get(word.span.end..statement.span.end)
             .unwrap_or_default();
@@ -95,7 +95,8 @@ fn unwrap(statement: &mut Statement, text: &str) {
     }
 }
 
-/// Where lines begin: a file may have many thousand, and each statement asks for its own.
+/// Index of line offsets. A file may have thousands of lines, and every statement needs its line
+/// number.
 struct Lines(Vec<usize>);
 
 impl Lines {

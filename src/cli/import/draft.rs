@@ -1,4 +1,4 @@
-//! The configuration while it is put together from several files.
+//! The configuration being assembled from several imported files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,32 +10,33 @@ use crate::xml::Element;
 use super::note::{Broken, Note, Place, Verdict};
 use super::replace;
 
-/// What is known so far.
+/// The import result under construction.
 #[derive(Debug, Default)]
 pub(super) struct Draft {
     objects: Vec<Object>,
     places: BTreeMap<String, Place>,
-    /// Each with a number: they are told in the order of their files and lines, and then of their coming.
+    /// Notes with their sequence numbers. They are reported by file, then line, then insertion
+    /// order.
     notes: BTreeMap<Note, usize>,
     steps: Vec<String>,
-    /// Files in the order in which they are told of.
+    /// Files in reporting order.
     files: Vec<String>,
-    /// Numbers and names of nodes that a configuration has.
+    /// Ids and names of the nodes in the imported configuration.
     nodes: Vec<(String, String)>,
     /// Nodes whose addresses are known.
     placed: BTreeSet<String>,
-    /// Where the first came from: what is wrong with all of them together is said there.
+    /// Location of the first object; errors about the whole configuration are reported there.
     first: Option<Place>,
 }
 
-/// What came of the files.
+/// The result of an import.
 #[derive(Debug)]
 pub(crate) struct Import {
     /// The objects, in the order of their files.
     pub(crate) objects: Vec<Object>,
-    /// What became of every line.
+    /// A note for every input line.
     pub(crate) notes: Vec<Note>,
-    /// What is to be typed beside the configuration, in this order.
+    /// Manual steps needed in addition to the configuration, in order.
     pub(crate) steps: Vec<String>,
     places: BTreeMap<String, Place>,
     first: Option<Place>,
@@ -49,7 +50,7 @@ impl Draft {
         }
     }
 
-    /// Say once what became of something.
+    /// Adds a note, ignoring duplicates.
     pub(super) fn note(&mut self, at: &Place, what: impl Into<String>, verdict: Verdict) {
         let note = Note {
             at: at.clone(),
@@ -85,32 +86,32 @@ impl Draft {
         self.note(at, what, Verdict::NoEquivalent(instead.into()));
     }
 
-    /// A file that was read as Latin-1, because a line of it is no UTF-8.
+    /// Notes that a file was read as Latin-1 because a line is not valid UTF-8.
     pub(super) fn guessed(&mut self, at: &Place) {
         let new = "the file is no UTF-8, and was read as Latin-1: look at what is not ASCII";
         self.became(at, "encoding", new);
     }
 
-    /// A node that a configuration names.
+    /// Records a node named in a configuration.
     pub(super) fn node(&mut self, element: &Element) {
         let of = |name| element.get(name).unwrap_or_default().to_owned();
         self.nodes.push((of("id"), of("uname")));
     }
 
-    /// The name of the node with this number.
+    /// Returns the name of the node with this id.
     pub(super) fn name_of(&self, number: &str) -> Option<&str> {
         let is_it = |(id, name): &&(String, String)| id == number && !name.is_empty();
         let found = self.nodes.iter().find(is_it);
         found.map(|(_, name)| name.as_str())
     }
 
-    /// The step that makes a node.
+    /// Adds the step that creates a node.
     pub(super) fn place(&mut self, name: &str, step: &str) {
         self.placed.insert(name.to_owned());
         self.step(step);
     }
 
-    /// Something to be typed.
+    /// Adds a manual step.
     pub(super) fn step(&mut self, step: impl Into<String>) {
         let step = step.into();
         if !self.steps.contains(&step) {
@@ -124,7 +125,7 @@ impl Draft {
         self.objects.push(object);
     }
 
-    /// Something to be typed before all else.
+    /// Adds a manual step before all others.
     pub(super) fn first_step(&mut self, step: impl Into<String>) {
         let step = step.into();
         if !self.steps.contains(&step) {
@@ -132,7 +133,7 @@ impl Draft {
         }
     }
 
-    /// One statement of the crm shell's language that was made here.
+    /// Adds a generated crm shell statement.
     pub(super) fn statement(&mut self, at: &Place, line: &str) -> Result<(), Broken> {
         let wrong = |error: SyntaxError| {
             let broken = Broken::at(at, format!("{} (in: {line})", error.message));
@@ -150,7 +151,7 @@ impl Draft {
         self.places.contains_key(id)
     }
 
-    /// Whether a cluster option was set by a file.
+    /// Whether an imported file set one of these cluster options.
     pub(super) fn has_option(&self, names: &[&str]) -> bool {
         let sets = self
             .objects
@@ -160,7 +161,7 @@ impl Draft {
             .any(|pair| pair.get("name").is_some_and(|name| names.contains(&name)))
     }
 
-    /// Whether a file brought a fence device.
+    /// Whether an imported file defined a fence device.
     pub(super) fn has_device(&self) -> bool {
         let elements = self
             .objects
@@ -190,13 +191,14 @@ impl Draft {
     }
 }
 
-/// A node of which there is nothing to say but its name.
+/// Whether the element is a node with nothing but a name.
 fn is_bare_node(section: Section, element: &Element) -> bool {
     section == Section::Node && !element.has_children()
 }
 
 impl Import {
-    /// The objects put into a configuration. What has the same addresses in another way is told to stop; its names are returned.
+    /// Adds the objects to a configuration. Resources that provide the same addresses with another
+    /// agent are set to stopped; returns their names.
     pub(crate) fn put_into(&self, document: &mut Document) -> Result<Vec<String>, Broken> {
         let mut changed = document.clone();
         let stopped =
@@ -205,15 +207,15 @@ impl Import {
         Ok(stopped)
     }
 
-    /// The configuration in the crm shell's language. Nodes are made by joining them, so only those are in it of which
-    /// more is said.
+    /// Renders the configuration in crm shell syntax. Nodes are created by joining, so only nodes
+    /// with attributes are included.
     pub(crate) fn text(&self) -> Result<String, Broken> {
         let mut document = Document::new(Element::new("configuration"));
         self.put_into(&mut document)?;
         Ok(document.show(|section, element| !is_bare_node(section, element)))
     }
 
-    /// What does not fit together, said at the line of the object that it is about.
+    /// Reports a consistency error at the source line of the affected object.
     fn wrong(&self, error: SyntaxError) -> Broken {
         let about = error.message.split(':').next().unwrap_or_default();
         let at = self.places.get(about).or(self.first.as_ref());
@@ -227,7 +229,7 @@ impl Import {
         }
     }
 
-    /// Leave nodes out that are none of these; their names.
+    /// Drops the nodes that are not in `known`. Returns the names of those that had attributes.
     pub(crate) fn keep_nodes(&mut self, known: &[String]) -> Vec<String> {
         let mut unknown = Vec::new();
         self.objects.retain(|object| {

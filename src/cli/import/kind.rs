@@ -1,13 +1,13 @@
-//! Which program a file belongs to, by what is in it.
+//! Detects the type of an imported file from its content.
 
 use crate::language::KEYWORDS;
 
-/// What can be imported.
+/// The file types that can be imported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Kind {
     /// A Pacemaker CIB as XML
     Cib,
-    /// A file of the crm shell
+    /// A crm shell file
     Crm,
     /// A corosync.conf
     Corosync,
@@ -32,7 +32,7 @@ const KEEPALIVED: &[&str] = &[
 ];
 
 impl Kind {
-    /// The kind that the first line decides which can decide.
+    /// Detects the type from the first line that identifies one.
     pub(crate) fn of(text: &str) -> Option<Kind> {
         if text
             .trim_start_matches('\u{feff}')

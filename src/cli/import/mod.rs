@@ -1,7 +1,7 @@
-//! Configurations of other programs, read into ours, with a word on every line about what became of it.
-//! Enters: texts of a CIB, of the crm shell, of `corosync.conf`, of `keepalived.conf`.
-//! Leaves: `Import`: objects of a configuration, notes line by line, and steps that are no configuration.
-//! May touch: nothing; pure. Included files come from the caller.
+//! Imports the configuration of other software, with a note on how each line was converted.
+//! Inputs: the text of CIBs, crm shell files, `corosync.conf` and `keepalived.conf`.
+//! Outputs: `Import`: configuration objects, per-line notes and manual steps.
+//! Side effects: none; pure. The caller supplies included files.
 
 mod cib;
 mod corosync;
@@ -23,41 +23,41 @@ use crate::blocks::Include;
 use draft::Draft;
 use note::Place;
 
-/// One file to be read.
+/// An input file.
 #[derive(Debug, Clone)]
 pub(crate) struct Source {
-    /// Its name, as people are told.
+    /// The file name shown in notes.
     pub(crate) file: String,
-    /// What it holds.
+    /// The file content.
     pub(crate) text: String,
-    /// The first line that is no UTF-8, if it was read as Latin-1 for want of another word.
+    /// The first line that is not valid UTF-8, if the file was read as Latin-1 as a fallback.
     pub(crate) guessed_from_line: Option<u32>,
-    /// What it is; found by its content if not given.
+    /// The file type; detected from the content if not given.
     pub(crate) kind: Option<Kind>,
-    /// The node that it speaks for, where each node has a file of its own.
+    /// The node that the file applies to, for per-node files.
     pub(crate) node: Option<String>,
 }
 
-/// What the caller knows and can do.
+/// Context supplied by the caller.
 pub(crate) struct Surroundings<'a> {
-    /// The name of this machine: a file that names no node speaks for it.
+    /// The local host name, used for files that name no node.
     pub(crate) here: &'a str,
-    /// Where our alert agents are.
+    /// Directory of the built-in alert agents.
     pub(crate) alerts: &'a str,
-    /// Other machines still run keepalived, and VRRP is spoken with them.
+    /// Whether other hosts still run keepalived, so that VRRP is required.
     pub(crate) is_mixed: bool,
-    /// The files that a pattern in an included line means.
+    /// Resolves an include pattern to files.
     pub(crate) include: Include<'a>,
 }
 
-/// Read all files into one configuration.
+/// Imports all files into one configuration.
 pub(crate) fn import(sources: &[Source], around: &Surroundings<'_>) -> Result<Import, Broken> {
     let files = sources.iter().map(|source| source.file.clone());
     let mut draft = Draft::of(files);
     let mut read: Vec<(Kind, Source)> = Vec::new();
     for source in sources {
         let mut source = source.clone();
-        // Lines of old Macs: all of the file would be one.
+        // Convert CR line endings, or the whole file would be one line.
         if !source.text.contains('\n') {
             source.text = source.text.replace('\r', "\n");
         }
@@ -88,11 +88,11 @@ pub(crate) fn import(sources: &[Source], around: &Surroundings<'_>) -> Result<Im
     for source in all(Kind::Crm) {
         crm::read(source, &mut draft)?;
     }
-    // It names nodes by numbers at times, and the configurations above know whom they mean.
+    // Read after the configurations above, which map its node ids to names.
     for source in all(Kind::Corosync) {
         corosync::read(source, &mut draft)?;
     }
-    // Each of these speaks for a node; together they are one configuration.
+    // Each of these files applies to one node; together they form one configuration.
     let keepalived: Vec<&Source> = all(Kind::Keepalived).collect();
     if let (true, true, Some(source)) = (around.is_mixed, keepalived.is_empty(), sources.first()) {
         let text = "--mixed is about machines that still run keepalived, and none of these files is its own";

@@ -1,22 +1,22 @@
-//! What became of a line, and what is wrong with one.
+//! Per-line import notes and errors.
 
 use std::fmt;
 
 pub(crate) use crate::blocks::{Broken, Place};
 
-/// What became of something.
+/// The conversion result of an item.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Verdict {
-    /// This is there instead.
+    /// It was converted to this.
     Became(String),
-    /// Nothing has to be there, for this reason.
+    /// It is not needed, for this reason.
     NotNeeded(String),
-    /// Nothing does the same; what to do.
+    /// It has no equivalent; the text says what to do instead.
     NoEquivalent(String),
 }
 
 impl Verdict {
-    /// The verdict in a word or two.
+    /// Returns the short label of the verdict.
     pub(crate) fn word(&self) -> &'static str {
         match self {
             Verdict::Became(_) => "became",
@@ -25,7 +25,7 @@ impl Verdict {
         }
     }
 
-    /// What is said beside it.
+    /// Returns the explanation.
     pub(crate) fn text(&self) -> &str {
         match self {
             Verdict::Became(text) | Verdict::NotNeeded(text) | Verdict::NoEquivalent(text) => text,
@@ -33,14 +33,14 @@ impl Verdict {
     }
 }
 
-/// What became of one thing.
+/// A note on how one item was converted.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Note {
-    /// Where it stands.
+    /// The source location.
     pub(crate) at: Place,
-    /// The thing, in the words of its file.
+    /// The item as written in its file.
     pub(crate) what: String,
-    /// What became of it.
+    /// The conversion result.
     pub(crate) verdict: Verdict,
 }
 

@@ -1,5 +1,5 @@
-//! Cluster options under names of before. Some have another name today, some have become defaults of resources and
-//! operations, and some are gone; the upgrade of old schemas knows which.
+//! Converts legacy cluster options. Some were renamed, some became resource or operation defaults,
+//! and some were removed; the schema upgrade determines which.
 
 use crate::cib::upgrade;
 use crate::language::value_text;
@@ -8,17 +8,17 @@ use crate::xml::Element;
 use super::draft::Draft;
 use super::note::{Broken, Place};
 
-/// The last schema in which the old names counted.
+/// The last schema that supports the legacy names.
 const BEFORE: &str = "pacemaker-2.10";
 
-/// An option where it is today.
+/// An option's section, name and value in the current schema.
 struct Today {
     section: String,
     name: String,
     value: String,
 }
 
-/// Where an option of a schema is today; nothing if it is gone.
+/// Upgrades an option from `schema`; `None` if it was removed.
 fn today(pair: &Element, schema: &str) -> Option<Today> {
     let set = Element::new("cluster_property_set")
         .with("id", "set")
@@ -42,7 +42,7 @@ fn today(pair: &Element, schema: &str) -> Option<Today> {
     })
 }
 
-/// Say what became of an option that is elsewhere today, or nowhere; whether it was one.
+/// Adds a note if the option was moved to another section or removed. Returns whether it was.
 pub(super) fn tell(at: &Place, pair: &Element, schema: &str, draft: &mut Draft) -> bool {
     let (name, value) = (pair.get("name"), pair.get("value").unwrap_or_default());
     let what = format!("{}={value}", name.unwrap_or_default());
@@ -57,8 +57,8 @@ pub(super) fn tell(at: &Place, pair: &Element, schema: &str, draft: &mut Draft) 
     true
 }
 
-/// Bring the options of a statement to where they are today. A file of the crm shell names no schema, so old names are meant as
-/// they were.
+/// Upgrades the options of a statement. crm shell files declare no schema, so legacy names keep
+/// their legacy meaning.
 pub(super) fn bring(at: &Place, set: &mut Element, draft: &mut Draft) -> Result<(), Broken> {
     let pairs: Vec<Element> = set.children_named("nvpair").cloned().collect();
     for pair in pairs {

@@ -1,4 +1,4 @@
-//! Resources that do not run here: plugins of cluster-glue, and what needs Corosync.
+//! Detects unsupported resources: cluster-glue plugins and resources that require Corosync.
 
 use crate::{
     cli::admin::{corosync, plugins},
@@ -8,7 +8,7 @@ use crate::{
 use super::draft::Draft;
 use super::note::Place;
 
-/// Say of each of them what to do instead; whether there was one.
+/// Adds a note with the alternative for each unsupported resource. Returns whether there was one.
 pub(super) fn tell(at: &Place, element: &Element, draft: &mut Draft) -> bool {
     let mut found = false;
     for device in element.descendants() {

@@ -1,5 +1,5 @@
-//! Typographic quotes, which word processors and web pages make of plain ones: `ip=“192.0.2.10”`. To a program they are
-//! letters, and no address begins with one.
+//! Normalizes typographic quotes introduced by word processors and web pages: `ip=“192.0.2.10”`.
+//! Parsers treat them as ordinary characters, which makes the value invalid.
 
 use super::Source;
 use super::draft::Draft;
@@ -7,7 +7,7 @@ use super::note::Place;
 
 const OPEN: &[char] = &['“', '”', '„', '‟', '«', '»', '‘', '’', '‚'];
 
-/// Write plain quotes where a pair of others encloses a word or several, and say so.
+/// Replaces pairs of typographic quotes around words with plain quotes, adding a note for each.
 pub(super) fn straighten(source: &mut Source, draft: &mut Draft) {
     if !source.text.contains(OPEN) {
         return;
@@ -38,7 +38,8 @@ fn width(text: &str, at: usize) -> usize {
     text[at..].chars().next().map_or(0, char::len_utf8)
 }
 
-/// Where the next pair opens and closes: at the ends of a word or value, and neither in a comment nor within plain quotes.
+/// Returns the offsets of the next pair of typographic quotes that encloses a word or value,
+/// outside comments and plain quotes.
 fn next_pair(line: &str) -> Option<(usize, usize)> {
     if line.trim_start().starts_with(['#', '!']) {
         return None;
@@ -50,7 +51,7 @@ fn next_pair(line: &str) -> Option<(usize, usize)> {
         match (quote, open) {
             (Some(mark), _) if c == mark => quote = None,
             (Some(_), _) => {}
-            // What has plain quotes inside can't get others around.
+            // Text that contains plain quotes cannot be wrapped in them.
             (None, Some(_)) if c == '"' => return None,
             (None, Some(from)) if OPEN.contains(&c) => {
                 let next = line[at + c.len_utf8()..].chars().next();

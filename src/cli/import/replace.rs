@@ -1,6 +1,7 @@
-//! Addresses that change hands within a configuration: from a speaker of VRRP to the cluster alone, when the last machine that ran
-//! keepalived has joined, and the way back. Two resources with one address would fight about it, so the former one stops first. It
-//! stays in the configuration until somebody deletes it: what is deleted while it runs is stopped in no order with others.
+//! Hands addresses over between a VRRP speaker and plain address resources, after the last
+//! keepalived host has joined or in the reverse direction. Two resources with the same address
+//! would conflict, so the old one stops first. It stays in the configuration until the operator
+//! deletes it, because a resource deleted while running is stopped without ordering.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -8,14 +9,14 @@ use std::net::IpAddr;
 use crate::language::{Document, Mode, Object, Place, SyntaxError, parse_all};
 use crate::xml::Element;
 
-/// Who has addresses.
+/// A resource that holds addresses.
 struct Holder {
     id: String,
     speaks: bool,
     addresses: BTreeSet<IpAddr>,
 }
 
-/// A primitive that has addresses.
+/// Returns the addresses of a `vrrp` or `IPaddr2` primitive.
 fn holder(element: &Element) -> Option<Holder> {
     let speaks = match element.get("type") {
         Some("vrrp") => true,
@@ -28,7 +29,7 @@ fn holder(element: &Element) -> Option<Holder> {
     let all = named
         .filter_map(|pair| pair.get("value"))
         .flat_map(|value| value.split(','));
-    // An address, a length of its net, and words about it.
+    // Each entry is an address, optionally followed by a prefix length and options.
     let addresses = all.filter_map(|text| text.trim().split([' ', '/']).next()?.parse().ok());
     Some(Holder {
         id: element.id()?.to_owned(),
@@ -37,7 +38,7 @@ fn holder(element: &Element) -> Option<Holder> {
     })
 }
 
-/// The resource that moves as a whole and has this one in it.
+/// Returns the group that contains this resource, or the resource itself.
 fn whole(document: &Document, id: &str) -> String {
     let objects = document.objects();
     let groups = objects.iter().filter(|(_, element)| element.is("group"));
@@ -54,7 +55,8 @@ fn is_stopped(element: &Element) -> bool {
         .any(|pair| pair.get("name") == Some("target-role") && pair.get("value") == Some("Stopped"))
 }
 
-/// Put objects in. What had their addresses in another way is told to stop before they start; its names are returned.
+/// Adds the objects. Resources that hold the same addresses with the other agent are stopped before
+/// the new ones start; returns their names.
 pub(super) fn put(document: &mut Document, objects: &[Object]) -> Result<Vec<String>, SyntaxError> {
     document.put_all(objects.to_vec(), Mode::Update)?;
     let is_new = |id: &str| objects.iter().any(|object| object.id() == id);
@@ -72,7 +74,7 @@ pub(super) fn put(document: &mut Document, objects: &[Object]) -> Result<Vec<Str
             }
         }
     }
-    // Routes beside a speaker are where it is the master.
+    // Also stop the route resources that are tied to a replaced speaker.
     for (_, location) in known
         .iter()
         .filter(|(place, _)| *place == Place::Constraint)
@@ -106,10 +108,10 @@ pub(super) fn put(document: &mut Document, objects: &[Object]) -> Result<Vec<Str
     }
     document.put_all(parse_all(&text)?, Mode::Update)?;
     for (old, new) in &pairs {
-        // Of the way here.
+        // Remove the ordering left by a handover in the opposite direction.
         let back = format!("{new}-before-{old}");
         if document.find(&back).is_some() {
-            // It is there, and nothing refers to it.
+            // Cannot fail: the constraint exists and nothing refers to it.
             let _ = document.delete(&back);
         }
     }

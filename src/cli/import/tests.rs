@@ -31,7 +31,7 @@ pub(super) fn imported(sources: &[Source]) -> Import {
     import(sources, &around()).unwrap_or_else(|broken| panic!("{broken}"))
 }
 
-/// The configuration, which the crm shell's reader takes, too.
+/// Returns the imported configuration after checking that the crm shell parser accepts it.
 pub(super) fn text(import: &Import) -> String {
     let text = import.text().unwrap_or_else(|broken| panic!("{broken}"));
     let objects = parse_all(&text).unwrap_or_else(|error| panic!("{error}\n{text}"));
@@ -53,7 +53,7 @@ pub(super) fn broken(text: &str, kind: Kind) -> String {
     broken.to_string()
 }
 
-/// `LINE VERDICT` of each note about a thing that begins so.
+/// Returns `LINE VERDICT` for each note whose item starts with `what`.
 pub(super) fn told(import: &Import, what: &str) -> Vec<String> {
     let about = import
         .notes
@@ -99,7 +99,7 @@ logging { \n    to_syslog: yes\n}
 ";
 
 #[test]
-fn corosync_becomes_the_founding_of_a_cluster() {
+fn corosync_conf_becomes_init_and_join_steps() {
     let read = imported(&[source("corosync.conf", TWO)]);
     assert_eq!(
         read.steps,
@@ -128,7 +128,7 @@ fn a_quorum_device_becomes_a_witness() {
 }
 
 #[test]
-fn broken_corosync_is_told_by_line() {
+fn corosync_errors_report_line_numbers() {
     for (text, says) in [
         (
             "totem {\n version: 2\n",
@@ -177,7 +177,7 @@ const OLD_CIB: &str = r#"<cib validate-with="pacemaker-1.2" epoch="5" num_update
 </cib>"#;
 
 #[test]
-fn an_old_cib_comes_in_the_words_of_today() {
+fn old_cib_is_upgraded_to_current_schema() {
     let read = imported(&[source("cib.xml", OLD_CIB)]);
     let text = text(&read);
     assert!(text.contains("clone ms s"), "{text}");
@@ -203,7 +203,7 @@ fn nodes_that_did_not_join_are_left_out() {
 }
 
 #[test]
-fn a_broken_cib_is_told_by_line() {
+fn cib_errors_report_line_numbers() {
     for (text, says) in [
         ("<cib>\n<configuration>\n</cib>", "f:3: "),
         ("<cib/>", "f:1: it has no <configuration>"),
@@ -225,7 +225,7 @@ fn a_broken_cib_is_told_by_line() {
 }
 
 #[test]
-fn a_script_of_the_crm_shell_is_its_configuration() {
+fn crm_script_imports_its_configuration() {
     let script = "configure\nprimitive a ocf:pacemaker:Dummy \\\n  op monitor interval=10s\n\
                   crm configure location l a 100: n1\ncommit\nend\nresource start a\n\
                   xml <primitive id=\"b\" class=\"ocf\" provider=\"pacemaker\" type=\"Dummy\"/>\n";
@@ -255,7 +255,7 @@ fn a_script_of_the_crm_shell_is_its_configuration() {
 }
 
 #[test]
-fn a_cib_is_read_as_people_have_it() {
+fn accepts_legacy_cib_without_status() {
     let cib = "<cib validate-with='pacemaker-1.1' admin_epoch='0' epoch='0' num_updates='0'><configuration><crm_config>\n\
                <cluster_property_set id='o'><nvpair id='o1' name='default-resource-stickiness' value='100'/>\n\
                <nvpair id='o2' name='expected-quorum-votes' value='2'/></cluster_property_set></crm_config><nodes/>\n\
@@ -277,7 +277,7 @@ fn a_cib_is_read_as_people_have_it() {
 }
 
 #[test]
-fn option_names_of_before_are_converted() {
+fn legacy_option_names_are_converted() {
     let script = "property default-resource-stickiness=100 default-action-timeout=120s no_quorum_policy=stop \\\n\
                   stonith-enabled=false expected-quorum-votes=2\n";
     let read = imported(&[source("a.crm", script)]);
@@ -299,7 +299,7 @@ fn option_names_of_before_are_converted() {
 }
 
 #[test]
-fn plugins_of_cluster_glue_have_a_successor() {
+fn suggests_replacements_for_cluster_glue_plugins() {
     let read = imported(&[source(
         "a.crm",
         "primitive f stonith:external/ipmi params hostname=n1\n",
@@ -326,7 +326,7 @@ fn typographic_quotes_become_plain_ones() {
 const NAMELESS: &str = "nodelist {\n node {\n ring0_addr: 192.0.2.1\n nodeid: 1\n }\n node {\n ring0_addr: 192.0.2.2\n }\n}\n";
 
 #[test]
-fn nodes_without_names_have_those_of_the_cib() {
+fn unnamed_nodes_take_names_from_cib() {
     let cib = "<configuration><nodes>\n<node id='1' uname='alpha'/><node id='3221225986' uname='beta'/><node id='3' uname='gamma'/>\
                </nodes></configuration>";
     let read = imported(&[source("corosync.conf", NAMELESS), source("cib.xml", cib)]);
@@ -353,7 +353,7 @@ fn nodes_without_names_have_those_of_the_cib() {
 }
 
 #[test]
-fn the_content_says_what_a_file_is() {
+fn detects_file_type_from_content() {
     assert_eq!(Kind::of(OLD_CIB), Some(Kind::Cib));
     assert_eq!(Kind::of(TWO), Some(Kind::Corosync));
     assert_eq!(
@@ -371,9 +371,9 @@ fn the_content_says_what_a_file_is() {
     assert_eq!(Kind::of("Dear reader,\n"), None);
 }
 
-/// Whatever is read, nothing panics, and what comes out is read again.
+/// Arbitrary input never panics, and the output can be parsed again.
 #[test]
-fn text_of_any_kind_is_read_or_refused() {
+fn arbitrary_text_is_imported_or_rejected() {
     use proptest::prelude::*;
     let words = prop::sample::select(vec![
         "vrrp_instance",

@@ -1,5 +1,5 @@
-//! What virtual servers and VRRP speakers say of themselves, for people and for programs. Each node tells it of its own instances, in
-//! attributes. // spec keepalived §9.6
+//! Formats the status of virtual servers and VRRP speakers as text and JSON. Each node publishes
+//! the status of its own instances in node attributes. // spec keepalived §9.6
 
 use serde_json::{Value, json};
 
@@ -13,15 +13,15 @@ use crate::{
     vrrp::story::Story,
 };
 
-/// So many servers are named; more are counted.
+/// Maximum number of servers listed by name; the rest are counted.
 const NAMED: usize = 3;
 
-/// Whether it is a virtual server.
+/// Whether the resource is a virtual server.
 pub(crate) fn is_virtual_server(rsc: &Rsc) -> bool {
     is_ours(rsc, "VirtualServer")
 }
 
-/// Whether it is a VRRP speaker.
+/// Whether the resource is a VRRP speaker.
 pub(crate) fn is_speaker(rsc: &Rsc) -> bool {
     is_ours(rsc, "vrrp")
 }
@@ -31,12 +31,12 @@ fn is_ours(rsc: &Rsc, kind: &str) -> bool {
     rsc.is_primitive() && agent.provider.as_deref() == Some("systole") && &*agent.kind == kind
 }
 
-/// What each node that is up says of the virtual server with this id.
+/// Returns the status of this virtual server on each online node.
 pub(crate) fn pictures(facts: &Facts, id: &str) -> Vec<(NodeIdx, Picture)> {
     said(facts, &Picture::attribute(id), Picture::read)
 }
 
-/// What each node that is up says of the speaker with this id.
+/// Returns the status of this VRRP speaker on each online node.
 pub(crate) fn stories(facts: &Facts, id: &str) -> Vec<(NodeIdx, Story)> {
     said(facts, &Story::attribute(id), Story::read)
 }
@@ -48,7 +48,7 @@ fn said<T>(facts: &Facts, name: &str, read: fn(&str) -> Option<T>) -> Vec<(NodeI
         .collect()
 }
 
-/// What a primitive says of itself on a node where it runs, in a sentence without an end.
+/// Returns a primitive's status on a node where it runs, as a phrase without final punctuation.
 pub(crate) fn state_on(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<String> {
     let it = &facts.rscs[rsc];
     if !it.active.contains(&node) {
@@ -68,7 +68,7 @@ pub(crate) fn state_on(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<Stri
     None
 }
 
-/// Lines below a clone: one for each node, and for each such primitive in the clone.
+/// Returns the status lines under a clone: one per node and virtual server or speaker.
 pub(super) fn below(facts: &Facts, clone: RscIdx) -> Vec<String> {
     let leaves = facts.leaves(clone);
     let is_one = leaves
@@ -118,7 +118,7 @@ pub(crate) fn of_picture(picture: &Picture, now_s: i64) -> String {
     )
 }
 
-/// The weight of those that take connections, and of all.
+/// Returns the effective weight and the configured weight of all real servers.
 fn weights(picture: &Picture) -> (u64, u64) {
     let sum = |weight: fn(&Server) -> u32| {
         let weights = picture.servers.iter().map(|it| u64::from(weight(it)));
@@ -127,7 +127,8 @@ fn weights(picture: &Picture) -> (u64, u64) {
     (sum(|it| it.weight), sum(|it| it.of))
 }
 
-/// Who is down; those with the same reason together, for as long as the first of them.
+/// Describes the real servers that are down, grouped by reason, with the longest downtime of each
+/// group.
 fn downs(servers: &[Server], now_s: i64) -> Vec<String> {
     let mut groups: Vec<(String, i64, Vec<String>)> = Vec::new();
     for server in servers {
@@ -168,7 +169,8 @@ fn drained_text(server: &Server) -> String {
     }
 }
 
-/// How one real server is: `weight 3`, `down for 4m (TCP_CHECK: refused)`, `drained, 7 connections left`.
+/// Formats a real server's state: `weight 3`, `down for 4m (TCP_CHECK: refused)`,
+/// `drained, 7 connections left`.
 pub(crate) fn of_server(server: &Server, now_s: i64) -> String {
     match &server.trouble {
         Some(it) => format!(
@@ -197,7 +199,7 @@ fn listed(all: &[String]) -> String {
     }
 }
 
-/// `42s`, `4m`, `2h5m`, `3d1h`: nobody counts the seconds of an hour.
+/// Formats an age as `42s`, `4m`, `2h5m` or `3d1h`, with less precision for longer times.
 pub(crate) fn ago(seconds: i64) -> String {
     let seconds = u64::try_from(seconds).unwrap_or(0);
     let unit = match seconds {
@@ -208,7 +210,8 @@ pub(crate) fn ago(seconds: i64) -> String {
     span::readable((seconds - seconds % unit) * 1000)
 }
 
-/// `backup of 192.0.2.7 (priority 110, ours 100)`, and what is dropped meanwhile.
+/// Formats a speaker's status, e.g. `backup of 192.0.2.7 (priority 110, ours 100)`, and any dropped
+/// adverts.
 pub(crate) fn of_story(story: &Story) -> String {
     match &story.refused {
         Some(refused) => format!(
@@ -219,7 +222,7 @@ pub(crate) fn of_story(story: &Story) -> String {
     }
 }
 
-/// What a primitive says of itself, for programs: a name and its value.
+/// Returns a primitive's status as a JSON key and value.
 pub(crate) fn values(facts: &Facts, rsc: RscIdx) -> Option<(&'static str, Value)> {
     let it = &facts.rscs[rsc];
     let id = it.xml_id.as_str();
@@ -309,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn who_serves_and_who_does_not_is_one_line() {
+    fn formats_server_states_on_one_line() {
         let refused = Some(("connection refused", 1000));
         let mut picture = Picture {
             plane: "ipvs".into(),
@@ -346,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn many_are_counted_and_times_are_short() {
+    fn abbreviates_long_lists_and_durations() {
         let names = |count: u8| -> Vec<String> { (0..count).map(|n| n.to_string()).collect() };
         assert_eq!(listed(&names(1)), "0");
         assert_eq!(listed(&names(3)), "0, 1 and 2");

@@ -10,7 +10,7 @@ use crate::policy::report::Cause;
 use crate::terms::Score;
 use crate::xml::Element;
 
-/// `Negative Location Constraints`, of those whose id begins with the prefix.
+/// Builds the `Negative Location Constraints` section for the ids that start with `prefix`.
 pub fn ban_list(facts: &Facts, cib: &Element, prefix: &str, wanted: &Wanted) -> Option<Entry> {
     let lines: Vec<Entry> = bans(facts, cib, prefix, wanted)
         .into_iter()
@@ -31,7 +31,7 @@ pub fn ban_list(facts: &Facts, cib: &Element, prefix: &str, wanted: &Wanted) -> 
     (!lines.is_empty()).then(|| Entry::List("Negative Location Constraints".into(), lines))
 }
 
-/// The same as `bans`.
+/// Builds the same section as a `bans` element.
 pub fn ban_elements(
     facts: &Facts,
     cib: &Element,
@@ -65,7 +65,7 @@ fn bans(
     wanted: &Wanted,
 ) -> Vec<(Location, NodeIdx, Score)> {
     let mut found = constraints::read(facts, cib).locations;
-    // A rule is known by its own id.
+    // A rule is listed under its own id.
     for location in &mut found {
         if let Cause::Location {
             rule: Some(rule), ..
@@ -75,11 +75,11 @@ fn bans(
         }
     }
     let asked = found.into_iter().filter(|location| {
-        // Health acts like a location, but nobody wrote it.
+        // Node health acts like a location constraint but is not a configured one.
         let written = !matches!(location.cause, Cause::Health { .. });
         written && location.id.starts_with(prefix) && wanted.shows_rsc(facts, location.rsc)
     });
-    // Quirk: the last one first.
+    // Quirk: listed in reverse order.
     asked
         .rev()
         .flat_map(|location| {

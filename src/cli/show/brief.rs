@@ -1,4 +1,4 @@
-//! Primitives counted per agent and node, for those who have hundreds of them. (rules/simulation §5.6)
+//! Brief output: primitives counted per agent and node, for large clusters. (rules/simulation §5.6)
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,8 @@ use super::resources::agent;
 use crate::policy::RscIdx;
 use crate::policy::facts::Facts;
 
-/// `1/2 (ocf:pacemaker:Dummy): Active n1`, with totals or without. Of all nodes: a total says nothing about a few.
+/// Formats `1/2 (ocf:pacemaker:Dummy): Active n1`, with or without totals. Ignores the node filter,
+/// since totals cover all nodes.
 pub(super) fn lines(facts: &Facts, rscs: &[RscIdx], with_totals: bool) -> Vec<Entry> {
     let mut lines = Vec::new();
     for (agent, members) in by_agent(facts, rscs) {
@@ -32,9 +33,9 @@ pub(super) fn lines(facts: &Facts, rscs: &[RscIdx], with_totals: bool) -> Vec<En
     lines
 }
 
-/// The same below a node, whose name need not be said again.
+/// Formats the counts under a node, omitting the node name.
 ///
-/// Quirk: what is active on other nodes, too, has a line for each of them.
+/// Quirk: a resource that is also active on other nodes gets a line for each of them.
 pub(super) fn lines_below(facts: &Facts, rscs: &[RscIdx]) -> Vec<Entry> {
     let mut lines = Vec::new();
     for (agent, members) in by_agent(facts, rscs) {
@@ -45,7 +46,7 @@ pub(super) fn lines_below(facts: &Facts, rscs: &[RscIdx]) -> Vec<Entry> {
     lines
 }
 
-/// How many are active on each node, in the order of the nodes' names.
+/// Counts the active resources on each node, ordered by node name.
 fn by_node(facts: &Facts, members: &[RscIdx]) -> BTreeMap<usize, usize> {
     let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
     for rsc in members {
@@ -56,7 +57,7 @@ fn by_node(facts: &Facts, members: &[RscIdx]) -> BTreeMap<usize, usize> {
             if gone {
                 continue;
             }
-            // The list of nodes is kept in the order of their names.
+            // The node list is sorted by name.
             let place = facts.node_order.iter().position(|other| other == node);
             *counts.entry(place.unwrap_or(usize::MAX)).or_default() += 1;
         }

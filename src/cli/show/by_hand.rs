@@ -1,8 +1,8 @@
-//! An agent that was run by hand: how it ended, and what it printed.
+//! Formats the result and output of a manually run agent.
 
 use crate::{cli::admin::by_hand::Ran, terms::ExecStatus};
 
-/// What it returned, or why it was not run.
+/// Formats the agent's exit status, or why it could not be run.
 pub(crate) fn by_hand(ran: &Ran) -> String {
     let (agent, command) = (&ran.subject.agent, ran.task.word());
     let who = match &ran.subject.rsc {

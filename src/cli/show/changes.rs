@@ -1,4 +1,4 @@
-//! A change of the configuration in one line, and the difference of two configurations.
+//! Formats configuration history entries and configuration diffs.
 
 use similar::TextDiff;
 
@@ -11,10 +11,10 @@ use crate::{
     xml::Element,
 };
 
-/// Objects that are named on the line of a change.
+/// Maximum number of objects listed per change.
 const NAMED: usize = 6;
 
-/// One change on one line: number, time, version, who, how, where, what, why.
+/// Formats a change on one line: number, time, version, client, author, node, objects and comment.
 pub(crate) fn line(entry: &HistoryEntry) -> String {
     format!(
         "{:>5}  {}  {:<9}  {}",
@@ -25,7 +25,7 @@ pub(crate) fn line(entry: &HistoryEntry) -> String {
     )
 }
 
-/// The same where its time is said already.
+/// Formats a change without its time and version.
 pub(crate) fn told(entry: &HistoryEntry) -> String {
     format!("{}: {}", entry.number, by_and_what(entry))
 }
@@ -52,28 +52,28 @@ fn by_and_what(entry: &HistoryEntry) -> String {
     out
 }
 
-/// For a person's eyes: secrets stay where they are.
+/// Renders a configuration for display, with secrets masked.
 pub(crate) fn text_of(configuration: &Element) -> String {
     Document::new(Secrets::default().masked(configuration)).show(|_, _| true)
 }
 
-/// The same of what these objects are and what speaks of them.
+/// Like `text_of`, limited to these objects and the objects that refer to them.
 pub(crate) fn text_about(configuration: &Element, ids: &[&str]) -> String {
     Document::new(Secrets::default().masked(configuration))
         .show(|_, element| ids.iter().any(|id| mentions(element, id)))
 }
 
-/// Whether an object is this one, holds it, or names it.
+/// Whether an element has, contains or references this id.
 pub(crate) fn mentions(element: &Element, id: &str) -> bool {
     let mut names = ENDS.into_iter().chain(["id", "template"]);
     names.any(|name| element.get(name) == Some(id))
         || element.children().any(|child| mentions(child, id))
 }
 
-/// What is said of two configurations that are alike.
+/// The output for identical configurations.
 pub(crate) const NO_DIFFERENCE: &str = "no difference";
 
-/// Lines of the crm shell's language that differ, with what stands around them.
+/// Returns a unified diff of two configurations in crm shell syntax.
 pub(crate) fn lines_changed(old: &Element, new: &Element) -> String {
     if old == new {
         return NO_DIFFERENCE.to_owned();

@@ -1,4 +1,5 @@
-//! Clones: instances with something to say in full, the others gathered by role and node. (rules/simulation §5.4)
+//! Formats clones: notable instances in full, the others grouped by role and node.
+//! (rules/simulation §5.4)
 
 use std::collections::BTreeMap;
 
@@ -106,7 +107,7 @@ impl<'f> Gathered<'f> {
     }
 }
 
-/// What target-role asks for: of the clone, or else of its first instance.
+/// Returns the target-role of the clone, or else of its first instance.
 pub(super) fn configured_role(facts: &Facts, rsc: RscIdx) -> Option<Role> {
     let it = &facts.rscs[rsc];
     let of = |rsc: RscIdx| facts.rscs[rsc].meta.get("target-role");
@@ -114,7 +115,7 @@ pub(super) fn configured_role(facts: &Facts, rsc: RscIdx) -> Option<Role> {
     Role::parse(text)
 }
 
-/// Whether an instance gets a line of its own; if not, its node is gathered.
+/// Whether an instance gets its own line; if not, adds its node to `gathered`.
 fn in_full<'f>(
     facts: &'f Facts,
     clone: RscIdx,
@@ -166,7 +167,7 @@ fn in_full<'f>(
     false
 }
 
-/// Nodes where an instance could run and none does.
+/// Lists the nodes where an instance could run but none does.
 fn stopped(facts: &Facts, rsc: RscIdx, running: usize, wanted: &Wanted) -> Vec<Entry> {
     let it = &facts.rscs[rsc];
     let max = it.clone_facts().map_or(0, |clone| clone.max as usize);

@@ -1,4 +1,4 @@
-//! What Pacemaker's daemons say of the cluster options that belong to them, in the form in which agents describe themselves.
+//! The cluster options of each Pacemaker daemon, formatted as agent metadata.
 
 use crate::{
     cib::config::{
@@ -11,7 +11,7 @@ use crate::{
 
 use super::xml::text_element;
 
-/// What a daemon's options are, and which it has; nothing for one that has none.
+/// Returns the description and options of a daemon; `None` if it has none.
 pub(crate) fn options(name: &str) -> Option<(&'static str, Vec<&'static ClusterOption>)> {
     Some(match name {
         "pacemaker-based" => (
@@ -34,13 +34,13 @@ pub(crate) fn options(name: &str) -> Option<(&'static str, Vec<&'static ClusterO
     })
 }
 
-/// Each option as a parameter of an agent; names that it had before are left out.
+/// Converts options to agent parameters, omitting their legacy names.
 pub(crate) fn parameters(options: &'static [ClusterOption]) -> impl Iterator<Item = Element> {
     let options = options.iter();
     options.map(|option| parameter(option.name, option, option.help))
 }
 
-/// Options as the metadata of an agent, in the words that agents have for types.
+/// Formats options as agent metadata, using OCF type names.
 pub(crate) fn metadata(name: &str, what: &str, options: Vec<&'static ClusterOption>) -> Element {
     let mut parameters = Element::new("parameters");
     for option in options {

@@ -1,9 +1,9 @@
-//! Times, states and proofs for programs, said in one way wherever they stand: times as RFC 3339 has them, states as one word in lower
-//! case. What earlier releases said stays beside them.
+//! Adds normalized fields to JSON output: RFC 3339 times, single-word lowercase states, and loss
+//! proofs. The fields of earlier releases are kept.
 
 use serde_json::{Map, Value, json};
 
-/// Moments that are numbers: seconds since 1970, unless their name says otherwise.
+/// Keys of numeric timestamps: seconds since the Unix epoch, unless the name says otherwise.
 const MOMENTS: [&str; 7] = [
     "time",
     "since",
@@ -13,16 +13,17 @@ const MOMENTS: [&str; 7] = [
     "time_s",
     "completed_ms",
 ];
-/// States that are a word, or a word around their details.
+/// Keys of states, which are either a string or an object tagged with the state name.
 const STATES: [&str; 2] = ["state", "action"];
 
-/// `2026-12-24T12:29:03.25Z`, of milliseconds since 1970.
+/// Formats milliseconds since the Unix epoch as `2026-12-24T12:29:03.25Z`.
 pub(crate) fn moment(ms: i64) -> String {
     let at = jiff::Timestamp::from_millisecond(ms);
     at.unwrap_or_default().to_string()
 }
 
-/// Beside `time` there is `at` then, beside `until_s` `until_at`, and beside the state of a peer or of a fencing `state_word`.
+/// Adds `at` next to `time`, `until_at` next to `until_s`, and `state_word` next to the state of a
+/// peer or fencing operation.
 pub(crate) fn beside(value: &mut Value) {
     match value {
         Value::Array(all) => all.iter_mut().for_each(beside),
@@ -39,7 +40,7 @@ pub(crate) fn beside(value: &mut Value) {
                 })
                 .collect();
             object.extend(more);
-            // Names of attributes are somebody's own.
+            // Attribute names are user-defined; leave them alone.
             for (name, inside) in object.iter_mut().filter(|(name, _)| *name != "attributes") {
                 if matches!(name.as_str(), "peers" | "history") {
                     each(inside, with_words);
@@ -78,7 +79,8 @@ fn with_words(object: &mut Map<String, Value>) {
     }
 }
 
-/// How the loss of a node was proven: `lease` and `watchdog` are that, anything else is who fenced it.
+/// Describes how a node's loss was proven: by `lease` or `watchdog`; any other value names who
+/// fenced it.
 pub(crate) fn proven(proof: &str) -> Value {
     match proof {
         "lease" | "watchdog" => json!({ "level": proof, "by": null }),
@@ -91,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_there_stays_and_the_exact_form_stands_beside_it() {
+    fn adds_normalized_fields_and_keeps_original_ones() {
         let mut value = json!({
             "time": 60,
             "nodes": [{"attributes": {"until": 7, "time": "soon"}}],

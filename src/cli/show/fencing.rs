@@ -1,4 +1,5 @@
-//! What was fenced, by whom and for whom. (rules/simulation §14.6)
+//! Formats the fencing history: target, delegate and client of each operation.
+//! (rules/simulation §14.6)
 
 use std::cmp::Reverse;
 
@@ -12,12 +13,12 @@ use crate::xml::Element;
 #[derive(Debug, Clone, Default)]
 pub struct Fencing {
     records: Vec<Record>,
-    /// Everything is shown, also what was done once more later.
+    /// Whether all records are shown, including those repeated later.
     full: bool,
 }
 
 impl Fencing {
-    /// All of it: what goes on first, then the newest.
+    /// Creates the full history: pending operations first, then newest first.
     pub fn new(mut records: Vec<Record>) -> Self {
         records.sort_by_key(|record| {
             let pending = !is_open(record);
@@ -29,15 +30,15 @@ impl Fencing {
         }
     }
 
-    /// What the daemon of this node knows; nothing of a file.
+    /// Returns the history known to the local daemon; empty for a CIB file.
     pub fn of(cluster: Option<&ClusterStatus>) -> Self {
         let known = cluster.and_then(|cluster| cluster.more.pointer("/fencing/history"));
-        // What a daemon of another version says in other words is not shown.
+        // Ignore a history that a daemon of another version sends in a different format.
         let records = known.and_then(|known| serde_json::from_value(known.clone()).ok());
         Self::new(records.unwrap_or_default())
     }
 
-    /// Without what the same was done to the same node later.
+    /// Drops records superseded by a later identical operation on the same node.
     #[must_use]
     pub fn reduced(&self) -> Self {
         let mut records: Vec<Record> = Vec::new();
@@ -58,7 +59,7 @@ impl Fencing {
         }
     }
 
-    /// Those that are wanted.
+    /// Keeps the records that match `wanted`.
     #[must_use]
     pub fn only(&self, wanted: impl Fn(&Record) -> bool) -> Self {
         let records = self.records.iter().filter(|record| wanted(record));
@@ -68,7 +69,7 @@ impl Fencing {
         }
     }
 
-    /// Without failures after which the same node was fenced all the same: nobody has to do anything about them.
+    /// Drops failures after which the node was fenced successfully, since they need no attention.
     #[must_use]
     pub fn unmended(&self) -> Self {
         let mended = |failed: &Record| {
@@ -82,7 +83,7 @@ impl Fencing {
         self.only(|record| record.state != State::Failed || !mended(record))
     }
 
-    /// In their order.
+    /// Returns the records in display order.
     pub fn records(&self) -> &[Record] {
         &self.records
     }
@@ -114,7 +115,7 @@ impl Fencing {
         (!lines.is_empty()).then(|| Entry::List(title.into(), lines))
     }
 
-    /// One operation in a line.
+    /// Formats one operation as a line.
     pub fn line(&self, record: &Record, wanted: &Wanted) -> String {
         let action = match record.action {
             Action::On => "unfencing",
@@ -168,7 +169,7 @@ impl Fencing {
         format!("{action} of {target}{by} for {client}@{origin}{last} {state}{reason}{time}{later}")
     }
 
-    /// A later success of the same, best by the same node.
+    /// Finds a later success of the same operation, preferably by the same delegate.
     fn later(&self, record: &Record) -> Option<&Record> {
         if record.state != State::Failed {
             return None;
@@ -224,7 +225,7 @@ fn event(record: &Record, offset_s: i32) -> Element {
         .with("origin", record.origin.as_str())
         .with("status", record.state.as_str())
         .with_some("exit-reason", record.reason.as_deref().filter(|_| failed))
-        // Agents that wait for the end of a fencing look for this.
+        // Agents that wait for fencing to finish look for this attribute.
         .with_some("extended-status", open.then_some("pending"))
         .with_some("delegate", record.delegate.as_deref())
         .with_some("completed", completed.map(|ms| moment(ms, offset_s)))
@@ -296,7 +297,7 @@ mod tests {
 
     // rules/simulation §14.6
     #[test]
-    fn a_reduced_history_shows_what_happened_last() {
+    fn reduced_history_shows_latest_operations() {
         let wanted = Wanted::default();
         let all = history();
         assert_eq!(lines(all.failed(&wanted)).len(), 4);
@@ -331,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_over_when_the_node_was_fenced() {
+    fn successful_fencing_hides_earlier_failures() {
         let wanted = Wanted::default();
         let open = history().unmended();
         let failed = lines(open.failed(&wanted));
@@ -340,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn events_for_programs() {
+    fn formats_events_as_xml() {
         let wanted = Wanted::default();
         let element = history().element(&wanted).expect("there are some");
         let text = crate::xml::write::compact(&element);

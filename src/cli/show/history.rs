@@ -1,4 +1,5 @@
-//! What was done to each resource on each node, and how often it failed. (rules/simulation §6.2)
+//! Formats the operation history and fail counts of each resource on each node.
+//! (rules/simulation §6.2)
 
 use super::page::Entry;
 use super::wanted::Wanted;
@@ -15,7 +16,7 @@ struct Line<'f> {
     last_failure_s: i64,
 }
 
-/// Nodes that are online, in the order of the status section, each with what is known of its resources.
+/// Returns the online nodes in status section order, each with its resource histories.
 fn lines<'f>(facts: &'f Facts, wanted: &Wanted) -> Vec<(NodeIdx, Vec<Line<'f>>)> {
     let mut off = facts.timeouts_off.clone();
     let states = facts.status();
@@ -54,7 +55,7 @@ fn lines<'f>(facts: &'f Facts, wanted: &Wanted) -> Vec<(NodeIdx, Vec<Line<'f>>)>
         .collect()
 }
 
-/// Notifications say nothing about the resource, and a probe that found nothing is no news.
+/// Whether an operation is shown. Notifications and probes that found the resource stopped are not.
 fn is_news(op: &HistoryOp) -> bool {
     let nothing = op.is_probe() && op.rc == Some(OcfExit::NOT_RUNNING.0);
     op.task != Verb::Notify && !nothing
@@ -68,7 +69,8 @@ fn task(op: &HistoryOp) -> &str {
     }
 }
 
-/// `Operations`, or only fail counts as `Migration Summary`; nothing where no node is shown.
+/// Builds the `Operations` section, or `Migration Summary` with fail counts only; `None` if no node
+/// is shown.
 pub fn operations(facts: &Facts, wanted: &Wanted, operations: bool) -> Option<Entry> {
     let mut lists = Vec::new();
     let nodes = lines(facts, wanted);
@@ -140,7 +142,7 @@ fn times(op: &HistoryOp) -> impl Iterator<Item = (&'static str, &str)> {
     names.filter_map(|name| Some((name, op.element.get(name)?)))
 }
 
-/// `node_history`, also when nothing is known of the nodes that are shown.
+/// Builds `node_history`, even if the shown nodes have no history.
 pub fn node_history(facts: &Facts, wanted: &Wanted, operations: bool) -> Option<Element> {
     let mut element = Element::new("node_history");
     let nodes = lines(facts, wanted);
@@ -166,7 +168,7 @@ fn rsc_element(
 ) -> Option<Element> {
     let it = &facts.rscs[line.rsc];
     let failed = line.fail_count > 0;
-    // Quirk: a history is nobody's only where nothing goes by its name, also not what was removed.
+    // Quirk: a history is orphaned only if no resource has its name, not even a removed one.
     let mut element = Element::new("resource_history")
         .with("id", it.printable_id().as_str())
         .with("orphan", "false")

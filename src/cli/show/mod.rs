@@ -1,7 +1,7 @@
-//! What people read about the cluster: nodes, resources, failures, as lists of lines.
-//! Enters: `Facts` as the policy reads them from a CIB, and what is asked to be shown.
-//! Leaves: trees of lines, and text made from them.
-//! May touch: nothing; pure.
+//! Formats cluster status for display: nodes, resources and failures as lists of lines.
+//! Inputs: `Facts` as the policy engine reads them from a CIB, and the display options.
+//! Outputs: trees of lines, and the text rendered from them.
+//! Side effects: none; pure.
 
 pub(crate) mod balanced;
 mod bans;

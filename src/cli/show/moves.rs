@@ -1,4 +1,4 @@
-//! What `move` and `ban` asked for: who did, when, and when it ends.
+//! Formats `move` and `ban` constraints with their author, age and expiry.
 
 use serde_json::{Value, json};
 
@@ -45,7 +45,7 @@ fn seconds(seconds: i64) -> String {
     )
 }
 
-/// For programs.
+/// Returns the constraints as JSON values.
 pub fn move_values(wishes: &[Wish], now_s: i64) -> Vec<Value> {
     let value = |wish: &Wish| {
         let it = &wish.what;
@@ -71,7 +71,7 @@ mod tests {
     use crate::cli::show::Page;
 
     #[test]
-    fn age_author_and_remaining_time_are_told() {
+    fn shows_age_author_and_remaining_time() {
         let it = |until_s| Wish {
             what: Move {
                 id: "cli-ban-d-on-n1".into(),

@@ -1,4 +1,5 @@
-//! The list of nodes: those with something to say on a line of their own, the others gathered. (rules/simulation §4)
+//! Formats the node list: notable nodes on their own lines, the others grouped by state.
+//! (rules/simulation §4)
 
 use super::page::Entry;
 use super::resources::primitive_entry;
@@ -7,7 +8,7 @@ use crate::policy::facts::{Facts, NodeKind, options::HealthStrategy};
 use crate::policy::{NodeIdx, RscIdx};
 use crate::terms::Score;
 
-/// `Node List`, or nothing when no node is to be shown.
+/// Builds the `Node List` section; `None` if no node is shown.
 pub fn node_list(facts: &Facts, wanted: &Wanted) -> Option<Entry> {
     let mut single = Vec::new();
     let mut gathered: [(&str, Vec<&str>); 5] = [
@@ -52,21 +53,21 @@ pub fn node_list(facts: &Facts, wanted: &Wanted) -> Option<Entry> {
         .filter(|(_, names)| !names.is_empty())
         .map(|(title, names)| Entry::Item(format!("{title}: {}", bracketed(&names))));
     let entries: Vec<Entry> = single.into_iter().chain(lists).collect();
-    // Quirk: the heading stands also where every node is left out because nothing runs there.
+    // Quirk: the heading is printed even if every node is omitted because it runs nothing.
     (bare || !entries.is_empty()).then(|| Entry::List("Node List".into(), entries))
 }
 
-/// A node for a page with colours: its name, and words with the class of each.
+/// A node for coloured output: its name and its state phrases with their CSS classes.
 pub struct NodeWords {
-    /// The name, as the other lists have it.
+    /// The name, as shown in the other lists.
     pub name: String,
     /// Class and text of each part of its state; a part without a class is plain.
     pub words: Vec<(&'static str, String)>,
-    /// What runs on it, where resources are listed below their nodes.
+    /// Its resources, if resources are grouped by node.
     pub below: Option<Entry>,
 }
 
-/// Every node that is shown, one by one. (rules/simulation §16)
+/// Returns each shown node separately. (rules/simulation §16)
 pub fn node_words(facts: &Facts, wanted: &Wanted) -> Vec<NodeWords> {
     let shown = facts.node_order.iter().copied();
     let shown = shown.filter(|node| wanted.shows_node(facts, *node));
@@ -127,7 +128,8 @@ pub(super) fn bracketed(names: &[&str]) -> String {
     format!("[ {} ]", names.join(" "))
 }
 
-/// What runs on a node, below its line. Where resources are counted, a node with none is left out. (rules/simulation §14.3)
+/// Lists the resources under a node. In brief mode, a node without resources is omitted.
+/// (rules/simulation §14.3)
 fn below(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> Option<Entry> {
     let running = facts.nodes[node].running.iter().copied();
     let running: Vec<RscIdx> = running
@@ -159,7 +161,7 @@ fn has_something_to_say(facts: &Facts, node: NodeIdx) -> bool {
         || health(facts, node) != Health::Good
 }
 
-/// `Node a: standby (with active resources)`, without details of guests and ids unless asked for.
+/// Formats `Node a: standby (with active resources)`, with guest hosts and ids only in detail mode.
 pub(super) fn node_line(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> String {
     let kind = match facts.node_kind(node) {
         NodeKind::Cluster => "Node",
@@ -179,7 +181,7 @@ pub(super) fn node_line(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> String
     text
 }
 
-/// The name of a node; in detail also where a guest runs and which id it has.
+/// Formats a node name; detail mode adds a guest's host and the node id.
 pub fn node_name(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> String {
     let it = &facts.nodes[node];
     let mut text = it.name.to_string();
@@ -215,7 +217,7 @@ pub fn mixed_version(facts: &Facts) -> bool {
     found.any(|other| Some(other) != first)
 }
 
-/// The state of a node in words, as `crm_mon` has them.
+/// Returns the state of a node in `crm_mon`'s wording.
 pub(super) fn state(facts: &Facts, node: NodeIdx) -> &'static str {
     let it = &facts.nodes[node];
     if it.unclean {
@@ -248,7 +250,7 @@ pub(super) fn state(facts: &Facts, node: NodeIdx) -> &'static str {
     }
 }
 
-/// What the health attributes of a node say. (rules/simulation §4.3)
+/// A node's health according to its health attributes. (rules/simulation §4.3)
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Health {
     Good,

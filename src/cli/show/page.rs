@@ -1,11 +1,11 @@
-//! Lists in lists, and how they are laid out as text. (rules/simulation §3)
+//! Nested lists and their text layout. (rules/simulation §3)
 
 /// One line, or a list below a title.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry {
     /// A line.
     Item(String),
-    /// A title and what stands below it; an empty title only indents.
+    /// A title and its entries; an empty title only indents.
     List(String, Vec<Entry>),
 }
 
@@ -21,7 +21,7 @@ impl Page {
         Page::default()
     }
 
-    /// What stands on it.
+    /// Returns the text so far.
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -36,20 +36,21 @@ impl Page {
         self.text.is_empty()
     }
 
-    /// A line without bullet or indentation.
+    /// Appends a line without bullet or indentation.
     pub fn line(&mut self, text: &str) {
         self.text.push_str(text);
         self.text.push('\n');
     }
 
-    /// One empty line between what was written and what follows.
+    /// Ensures one blank line before the following text.
     pub fn space(&mut self) {
         if !self.is_empty() && !self.text.ends_with("\n\n") {
             self.text.push('\n');
         }
     }
 
-    /// An entry at this depth: two blanks for each level and a bullet, except at the top.
+    /// Appends an entry at this depth, with two spaces per level and a bullet except at the top
+    /// level.
     pub fn entry(&mut self, depth: usize, entry: &Entry) {
         match entry {
             Entry::Item(text) => self.bullet(depth, text),

@@ -1,11 +1,11 @@
-//! Paths between nodes, in words.
+//! Formats the network paths between nodes.
 
 use crate::{
     rpc::{ClusterStatus, PathState, PathStatus},
     terms::span,
 };
 
-/// One path: from where to where, whether it answers, how fast, and what is wrong with it.
+/// Formats one path: its endpoints, state, round-trip time and error.
 pub(crate) fn path(link: &PathStatus) -> String {
     let from = link.local.map(|local| local.ip().to_string());
     let from = from.unwrap_or_else(|| "?".into());
@@ -28,8 +28,8 @@ fn milliseconds(us: u64) -> String {
     format!("{}.{}", us / 1000, us % 1000 / 100)
 }
 
-/// What is wrong with the network, a line for each path that is down while its node is reached by another one. Nodes that
-/// are not reached at all have their own lines.
+/// Returns a line for each path that is down while its node is reachable over another one.
+/// Unreachable nodes are reported separately.
 pub(crate) fn lost_paths(status: &ClusterStatus) -> Vec<String> {
     let reached = |link: &&PathStatus| {
         let of_node = status.links.iter().filter(|other| other.node == link.node);
@@ -53,7 +53,7 @@ mod tests {
     use crate::terms::NodeId;
 
     #[test]
-    fn a_path_says_what_is_wrong_with_it() {
+    fn formats_path_state_and_error() {
         let mut link = PathStatus {
             node: NodeId(2),
             local: Some("10.0.0.1:40000".parse().expect("an address")),

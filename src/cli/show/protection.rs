@@ -1,4 +1,5 @@
-//! What makes sure of a node that it runs nothing any more, before others take over what it ran. // ARCHITECTURE.md, promise 2
+//! Reports the mechanism that guarantees that a node has stopped its resources before they are
+//! recovered elsewhere. // ARCHITECTURE.md, promise 2
 
 use crate::cib::Cib;
 use crate::cib::config::options;
@@ -9,26 +10,27 @@ use crate::policy::facts::{Facts, NodeKind, QuorumPolicy};
 use crate::terms::{Role, span};
 use crate::xml::Element;
 
-/// What protects one node.
+/// The protection of one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Protection {
     /// The node.
     pub node: String,
-    /// `fencing`, `watchdog`, `lease` or `nothing`; `unknown` to who may not read the options.
+    /// `fencing`, `watchdog`, `lease` or `nothing`; `unknown` if the user cannot read the cluster
+    /// options.
     pub by: &'static str,
-    /// The same for people, with names and times.
+    /// A human-readable description, with names and times.
     pub text: String,
     /// How the current loss of the node was proven.
     pub proof: Option<String>,
 }
 
-/// For every node of the cluster itself, in its order.
+/// Returns the protection of every cluster node, in node order.
 pub fn protections(cib: &Cib, facts: &Facts) -> Vec<Protection> {
     let devices = fence_devices(facts);
     let own = |at: &&NodeIdx| facts.node_kind(**at) == NodeKind::Cluster;
     let nodes = facts.node_order.iter().filter(own);
     let nodes = nodes.map(|at| &facts.nodes[*at]);
-    // ACLs may hide the options from who reads it.
+    // ACLs may hide the options from this user.
     let options = cib.section("crm_config");
     nodes
         .map(|node| {
@@ -102,7 +104,7 @@ fn with_fencing(
     obeys: bool,
 ) -> (&'static str, String) {
     let fitting = devices.iter().filter(|device| device.may_fence(name));
-    // An order on a disk that the node does not read is refused.
+    // SBD fencing is rejected if the node does not read its slot on the disk.
     let (in_vain, fitting): (Vec<&FenceDevice>, Vec<&FenceDevice>) =
         fitting.partition(|device| device.agent == SBD_AGENT && !obeys);
     let fitting: Vec<&str> = fitting.iter().map(|device| device.id.as_str()).collect();
@@ -136,19 +138,19 @@ pub struct FenceDevice {
     pub id: String,
     /// Its agent.
     pub agent: String,
-    /// Whom it can fence; nobody for one that finds out by itself.
+    /// The nodes that it can fence; empty if the device determines them dynamically.
     targets: Vec<String>,
 }
 
 impl FenceDevice {
-    /// Whether it says that it can fence this node, or may say so.
+    /// Whether the device lists this node or determines its targets dynamically.
     pub fn may_fence(&self, node: &str) -> bool {
         let mut targets = self.targets.iter();
         self.targets.is_empty() || targets.any(|target| target.eq_ignore_ascii_case(node))
     }
 }
 
-/// Those of the configuration.
+/// Returns the configured fence devices.
 pub fn fence_devices(facts: &Facts) -> Vec<FenceDevice> {
     let all = facts.rscs.indexes();
     let usable = all.filter(|at| {
@@ -181,7 +183,7 @@ pub fn fence_devices(facts: &Facts) -> Vec<FenceDevice> {
     found
 }
 
-/// Each of them, and whether it runs somewhere and its last monitor succeeded.
+/// Returns each fence device and whether it is running and its last monitor succeeded.
 pub fn fence_device_states(facts: &Facts) -> Vec<(String, bool)> {
     let devices = fence_devices(facts).into_iter();
     let states = devices.map(|device| {

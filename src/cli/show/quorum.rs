@@ -1,4 +1,4 @@
-//! Votes, quorum and members, as Corosync's tool lists them.
+//! Formats votes, quorum and members as `corosync-quorumtool` does.
 
 use crate::{
     cli::{admin::ring::Ring, failure::Failure},
@@ -10,19 +10,19 @@ use crate::{
 /// How members are listed.
 #[derive(Debug, Default)]
 pub(crate) struct Style {
-    /// With a column for a quorum device, as programs read it.
+    /// Whether to add the quorum device column that scripts expect.
     pub(crate) parsable: bool,
-    /// Ids of nodes in hexadecimal.
+    /// Whether to print node ids in hexadecimal.
     pub(crate) hexadecimal: bool,
-    /// Addresses in place of names.
+    /// Whether to print addresses instead of names.
     pub(crate) addresses: bool,
-    /// All addresses of each.
+    /// Whether to print all addresses of each node.
     pub(crate) all: bool,
-    /// In which order.
+    /// The sort order.
     pub(crate) by: Order,
 }
 
-/// By what members are sorted.
+/// The sort key for members.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) enum Order {
     #[default]
@@ -31,7 +31,7 @@ pub(crate) enum Order {
     Id,
 }
 
-/// Quorum, votes and the list of members.
+/// Formats quorum, votes and the member list.
 pub(crate) fn status(ring: &Ring, style: &Style) -> String {
     let now = clock::wall_s();
     let now = DateTime::from_epoch(now).at_offset(clock::utc_offset_s(now));
@@ -78,7 +78,7 @@ fn number(id: NodeId, style: &Style) -> String {
     }
 }
 
-/// The members that can be reached.
+/// Formats the reachable members.
 pub(crate) fn members(ring: &Ring, style: &Style) -> String {
     let mut here: Vec<&Member> = ring
         .members()
@@ -91,7 +91,7 @@ pub(crate) fn members(ring: &Ring, style: &Style) -> String {
         Order::Id => here.sort_by_key(|member| member.id),
     }
     let mut text = String::from("Membership information\n----------------------\n");
-    // Programs read the fourth column; there is no vote but that of a node.
+    // Scripts read the fourth column. There is never a quorum device vote.
     let (head, device) = match style.parsable {
         true => ("    Nodeid      Votes    Qdevice Name", "         NR"),
         false => ("    Nodeid      Votes Name", ""),
@@ -119,7 +119,7 @@ fn shown(member: &Member, style: &Style) -> String {
     addresses.join(", ")
 }
 
-/// Without quorum, whoever asks for the status gets an exit code for it.
+/// Fails with exit code 2 if there is no quorum.
 pub(crate) fn result(ring: &Ring) -> Result<(), Failure> {
     match ring.status.quorate {
         true => Ok(()),

@@ -1,4 +1,4 @@
-//! The history of resources on nodes, line by line.
+//! Lists the recorded resource operations, one per line.
 
 use crate::{
     cib::Cib,
@@ -9,8 +9,8 @@ use crate::{
 
 use super::state_line;
 
-/// All operations that are recorded, or only those of resources that are not stopped (`active`); of one resource, or on one node.
-/// Each is a line for people and an element for programs.
+/// Returns the recorded operations, optionally limited to resources that are not stopped
+/// (`active`), one resource or one node. Each is returned as a text line and an XML element.
 pub(crate) fn recorded(
     cib: &Cib,
     facts: &Facts,
@@ -34,7 +34,7 @@ pub(crate) fn recorded(
             if active && entry.recorded.stopped() {
                 continue;
             }
-            // What came before the last start says nothing about now.
+            // Operations before the last start do not reflect the current state.
             let from = usize::try_from(entry.recorded.start_index).unwrap_or(0);
             let ops = entry.recorded.ops.iter();
             for op in ops.skip(if active { from } else { 0 }) {
@@ -45,7 +45,7 @@ pub(crate) fn recorded(
     operations
 }
 
-/// Instances that are alike have one name.
+/// Returns the display name; anonymous clone instances share one.
 fn rsc_name<'f>(facts: &'f Facts, entry: &HistoryEntry<'f>) -> &'f str {
     let known = entry.rsc.map(|rsc| facts.rscs[rsc].printable_id().as_str());
     known.unwrap_or_else(|| entry.recorded.id())

@@ -1,4 +1,4 @@
-//! The list of resources; clones have their own file. (rules/simulation §5)
+//! Formats the resource list; clones are in their own file. (rules/simulation §5)
 
 use super::{
     balanced, brief,
@@ -14,7 +14,7 @@ use crate::{
     terms::{OcfExit, OpKey, Role, Verb},
 };
 
-/// The heading and every resource that is to be shown; a line that says so when there is none.
+/// Builds the resource section, with a placeholder line if it is empty.
 pub fn resource_list(facts: &Facts, wanted: &Wanted) -> Entry {
     let shown = facts
         .top
@@ -55,12 +55,12 @@ fn is_shown(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> bool {
     if !some && !wanted.inactive {
         return false;
     }
-    // What is counted is counted on each node by itself.
+    // In brief mode, primitives are counted separately for each node.
     let counted = wanted.brief && matches!(facts.rscs[rsc].kind, Kind::Primitive);
     counted || !wanted.elsewhere(facts, rsc)
 }
 
-/// A resource and what is in it.
+/// Formats a resource and its children.
 pub(crate) fn entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
     match &facts.rscs[rsc].kind {
         Kind::Primitive => primitive_entry(facts, rsc, wanted),
@@ -80,7 +80,7 @@ pub(super) fn primitive_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Op
         .or_else(|| it.pending.as_ref().map(|pending| pending.node))
         .or_else(|| lock_node(facts, rsc));
     let mut line = primitive_line(facts, rsc, it.printable_id().as_str(), node, wanted);
-    // A clone has lines of its own for it.
+    // For clones, the status is shown on separate lines.
     let is_alone = facts.rscs[facts.top_of(rsc)].clone_facts().is_none();
     if let Some(node) = node.filter(|_| wanted.states && is_alone)
         && let Some(state) = balanced::state_on(facts, rsc, node)
@@ -94,7 +94,7 @@ fn lock_node(facts: &Facts, rsc: RscIdx) -> Option<NodeIdx> {
     facts.rscs[rsc].lock.map(|(node, _)| node)
 }
 
-/// The role as people see it: what is started but could be promoted is unpromoted.
+/// Returns the displayed role: a started instance of a promotable clone is unpromoted.
 pub(crate) fn shown_role(facts: &Facts, rsc: RscIdx) -> Role {
     let role = facts.rscs[rsc].role;
     if role == Role::Started && is_promotable(facts, rsc) {
@@ -104,7 +104,7 @@ pub(crate) fn shown_role(facts: &Facts, rsc: RscIdx) -> Role {
     }
 }
 
-/// Whether the topmost resource around it (bundles aside) is promotable.
+/// Whether its topmost ancestor (excluding bundles) is promotable.
 fn is_promotable(facts: &Facts, rsc: RscIdx) -> bool {
     facts.rscs[facts.top_of(rsc)].flags.promotable
 }
@@ -160,7 +160,7 @@ pub(super) fn primitive_line(
     words.join(" ")
 }
 
-/// A primitive with its state, wherever it runs.
+/// Formats a primitive and its state without the node.
 pub(crate) fn state_line(facts: &Facts, rsc: RscIdx) -> String {
     let wanted = Wanted {
         below_node: true,
@@ -179,7 +179,7 @@ pub(super) fn agent(facts: &Facts, rsc: RscIdx) -> String {
     }
 }
 
-/// What is under way, in one word.
+/// Returns the word for a pending action.
 pub(super) fn pending_word(facts: &Facts, rsc: RscIdx) -> Option<&'static str> {
     match facts.rscs[rsc].pending.as_ref()?.task {
         Verb::Start => Some("Starting"),
@@ -229,7 +229,7 @@ fn flags(facts: &Facts, rsc: RscIdx, node: Option<NodeIdx>, wanted: &Wanted) -> 
     flags
 }
 
-/// Told not to run (or not to run promoted) by its own target-role. (rules/simulation §2.2)
+/// Whether its own target-role keeps it stopped or unpromoted. (rules/simulation §2.2)
 pub(super) fn is_disabled(facts: &Facts, rsc: RscIdx) -> bool {
     match facts.rscs[rsc]
         .meta
@@ -242,7 +242,8 @@ pub(super) fn is_disabled(facts: &Facts, rsc: RscIdx) -> bool {
     }
 }
 
-/// A probe that failed in a way which counts as "stopped", for example since the agent is not installed there.
+/// Returns the exit code of a failed probe that is treated as "stopped", for example because the
+/// agent is not installed.
 pub(super) fn masked_probe(facts: &Facts, rsc: RscIdx, node: Option<NodeIdx>) -> Option<OcfExit> {
     let it = &facts.rscs[rsc];
     let in_clone = facts.rscs[facts.top_of(rsc)].clone_facts().is_some();
@@ -256,7 +257,7 @@ pub(super) fn masked_probe(facts: &Facts, rsc: RscIdx, node: Option<NodeIdx>) ->
     Some(OcfExit(found.rc))
 }
 
-/// Probes that found nothing to probe. (rules/simulation §5.2.2)
+/// Whether a failure is a probe failure that is treated as "stopped". (rules/simulation §5.2.2)
 pub(super) fn is_masked(facts: &Facts, failed: &crate::policy::facts::FailedOp) -> bool {
     const NOT_INSTALLED: i32 = 7;
     let (entry, op) = failed.entry;
@@ -290,7 +291,7 @@ fn group_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
     let asked = it.children.iter().copied();
     let asked = asked.filter(|child| wanted.shows_rsc(facts, *child));
     let members: Vec<Entry> = if wanted.brief {
-        // Those which do not run are in the totals.
+        // Inactive members are included in the totals.
         brief::lines(facts, &asked.collect::<Vec<_>>(), true)
     } else {
         asked
@@ -316,7 +317,7 @@ pub(super) fn management(facts: &Facts, rsc: RscIdx) -> Option<&'static str> {
     }
 }
 
-/// What stands in parentheses behind the title of a group or clone.
+/// Returns the parenthesized notes after the title of a group or clone.
 pub(super) fn suffix(facts: &Facts, rsc: RscIdx, notes: &[String], wanted: &Wanted) -> String {
     let mut text = String::new();
     if !notes.is_empty() {
@@ -330,7 +331,8 @@ fn described(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> String {
     text.map_or_else(String::new, |text| format!(" ({text})"))
 }
 
-/// What people wrote about it, where it is wanted or helps to tell what there is more than one of. (rules/simulation §5.2)
+/// Returns the description if it was requested or the resource is active on several nodes.
+/// (rules/simulation §5.2)
 pub(super) fn description<'f>(facts: &'f Facts, rsc: RscIdx, wanted: &Wanted) -> Option<&'f str> {
     let it = &facts.rscs[rsc];
     let asked = wanted.below_node || wanted.detail || wanted.descriptions;
@@ -368,7 +370,8 @@ fn bundle_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
     (!replicas.is_empty()).then_some(Entry::List(title, replicas))
 }
 
-/// `of`: how many replicas there are, and whether the bundle as a whole is asked for, or only parts of it.
+/// `of` is the number of replicas; `whole` is whether the whole bundle is selected rather than
+/// parts of it.
 fn replica_entries(
     facts: &Facts,
     (of, whole): (usize, bool),

@@ -1,4 +1,4 @@
-//! What else a status shows: node attributes, failures, tickets. (rules/simulation §6)
+//! The remaining status sections: node attributes, failures and tickets. (rules/simulation §6)
 
 use super::page::Entry;
 use super::resources::is_masked;
@@ -11,7 +11,7 @@ use crate::{
     terms::{ExecStatus, OcfExit, OpKey, span},
 };
 
-/// `Node Attributes`, of nodes that are online and have any worth showing.
+/// Builds `Node Attributes` for the online nodes that have visible attributes.
 pub fn node_attributes(facts: &Facts, wanted: &Wanted) -> Option<Entry> {
     let lists: Vec<Entry> = shown_attributes(facts, wanted)
         .into_iter()
@@ -50,7 +50,7 @@ pub(super) fn shown_attributes<'f>(facts: &'f Facts, wanted: &Wanted) -> Vec<Att
         .collect()
 }
 
-/// Attributes of the cluster's own bookkeeping are not shown.
+/// Whether an attribute is shown; internal bookkeeping attributes are not.
 fn is_shown(name: &str) -> bool {
     const OWN: [&str; 6] = [
         "fail-count",
@@ -157,7 +157,8 @@ fn failed_line(facts: &Facts, failed: &FailedOp, wanted: &Wanted) -> String {
         }
         return line;
     }
-    // The key says what was done to which instance, also of a resource that has become another kind since.
+    // The operation key gives the action and instance, even if the resource has since changed its
+    // kind.
     let (rsc, task) = failed.key.parse::<OpKey>().map_or_else(
         |_| (rsc_name(facts, failed.rsc).to_owned(), task_words(op)),
         |key| {
@@ -203,7 +204,7 @@ fn words_for(task: &str, interval_ms: u64) -> String {
     }
 }
 
-/// `Tickets`, all of them.
+/// Builds the `Tickets` section with all tickets.
 pub fn tickets(facts: &Facts, wanted: &Wanted) -> Option<Entry> {
     let lines: Vec<Entry> = facts
         .tickets

@@ -1,4 +1,5 @@
-//! Virtual servers and VRRP speakers with what each node says of them, for those who do not know the policy.
+//! The per-node status of virtual servers and VRRP speakers, for callers that do not depend on the
+//! policy engine.
 
 use std::net::SocketAddr;
 
@@ -12,28 +13,28 @@ use crate::{
     vrrp::story::Story,
 };
 
-/// A resource, and what each node says on which it can run.
+/// A resource and its status on each node where it can run.
 pub(crate) struct Said<T> {
     pub(crate) id: String,
     pub(crate) nodes: Vec<(String, Option<T>)>,
 }
 
-/// All that are asked for.
+/// The selected virtual servers and speakers.
 #[derive(Default)]
 pub(crate) struct States {
-    /// With all real servers that are configured, or that a node speaks of.
+    /// Each with all real servers that are configured or reported by a node.
     pub(crate) virtual_servers: Vec<(Said<Picture>, Vec<SocketAddr>)>,
     pub(crate) speakers: Vec<Said<Story>>,
     pub(crate) now_s: i64,
 }
 
 impl States {
-    /// Of the whole cluster.
+    /// Collects the states of the whole cluster.
     pub(crate) fn all(facts: &Facts) -> Self {
         Self::of(facts, facts.rscs.indexes())
     }
 
-    /// Of what is in a resource.
+    /// Collects the states of a resource's primitives.
     pub(crate) fn within(facts: &Facts, rsc: RscIdx) -> Self {
         Self::of(facts, facts.leaves(rsc).into_iter())
     }
@@ -48,7 +49,7 @@ impl States {
             let it = &facts.rscs[rsc];
             let id = it.xml_id.as_str();
             let (balances, speaks) = (is_virtual_server(it), is_speaker(it));
-            // Instances of a clone are one.
+            // Report the instances of a clone once.
             if !(balances || speaks) || seen.contains(&id) {
                 continue;
             }
@@ -65,7 +66,7 @@ impl States {
     }
 }
 
-/// What is said counts only where an instance runs: an attribute may outlive its speaker.
+/// Keeps a status only where an instance runs, since an attribute can outlive its speaker.
 fn said<T>(facts: &Facts, id: &str, mut all: Vec<(NodeIdx, T)>) -> Said<T> {
     let runs_on = |node: &NodeIdx| {
         let running = &facts.nodes[*node].running;
@@ -93,7 +94,7 @@ fn servers(facts: &Facts, rsc: RscIdx, all: &[(NodeIdx, Picture)]) -> Vec<Socket
     let service = config::read(text("address"), text("config")).ok();
     let configured = service.iter().flat_map(|service| &service.servers);
     let mut servers: Vec<SocketAddr> = configured.map(|real| real.address).collect();
-    // A rule may have other words for some nodes.
+    // A rule may give some nodes different parameters.
     let seen = all.iter().flat_map(|(_, picture)| &picture.servers);
     servers.extend(seen.map(|server| server.at));
     servers.sort();

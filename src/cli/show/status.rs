@@ -1,4 +1,4 @@
-//! A whole status: which sections, of which nodes and resources, in how much detail.
+//! Assembles a complete status from the selected sections, filters and level of detail.
 
 use super::{
     failed_actions, node_attributes, node_list, operations,
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{policy::facts::Facts, terms::Role};
 
-/// The sections that are asked for, in their order.
+/// Returns the selected sections in display order.
 pub fn status(facts: &Facts, wanted: &Wanted) -> Vec<Entry> {
     let mut sections = Vec::new();
     sections.extend(node_list(facts, wanted));
@@ -32,7 +32,7 @@ pub fn status(facts: &Facts, wanted: &Wanted) -> Vec<Entry> {
     sections
 }
 
-/// How many resource instances there are, are told not to run, and are blocked. (rules/simulation §2.2)
+/// Counts resource instances: total, disabled and blocked. (rules/simulation §2.2)
 pub fn instances(facts: &Facts) -> (usize, usize, usize) {
     let mut counts = (0, 0, 0);
     for top in &facts.top {
@@ -49,7 +49,7 @@ pub fn instances(facts: &Facts) -> (usize, usize, usize) {
     counts
 }
 
-/// The line that says so, if any instance is disabled or blocked.
+/// Returns the summary line if any instance is disabled or blocked.
 pub fn counts_line(facts: &Facts) -> Option<String> {
     let (all, disabled, blocked) = instances(facts);
     (disabled + blocked > 0).then(|| {

@@ -1,4 +1,4 @@
-//! What is asked to be shown: which nodes and resources, in how much detail.
+//! Display options: node and resource filters, and the level of detail.
 
 use crate::{
     policy::{
@@ -8,34 +8,34 @@ use crate::{
     terms::DateTime,
 };
 
-/// What is asked to be shown.
+/// The display options for status output.
 #[derive(Debug, Clone, Default)]
 #[expect(
     clippy::struct_excessive_bools,
     reason = "independent switches of a command line"
 )]
 pub struct Wanted {
-    /// Resources that do not run, too.
+    /// Include inactive resources.
     pub inactive: bool,
-    /// `Starting`, `Stopping` for what is under way.
+    /// Show pending actions as `Starting` or `Stopping`.
     pub pending: bool,
-    /// Everything about everything: ids, hosts of guests, parts of bundles, all instances.
+    /// Show all details: ids, guest hosts, bundle parts and all instances.
     pub detail: bool,
-    /// What people wrote about resources.
+    /// Show resource descriptions.
     pub descriptions: bool,
-    /// Failures with numbers instead of sentences.
+    /// Show failures with codes instead of sentences.
     pub technical: bool,
-    /// Resources without the nodes on which they run.
+    /// Omit the nodes on which resources run.
     pub without_nodes: bool,
-    /// Resources below their nodes.
+    /// Group resources by node.
     pub by_node: bool,
-    /// Written below its node, whose name need not be said again.
+    /// The resource is listed under its node, so omit the node name.
     pub below_node: bool,
     /// Primitives are counted per agent.
     pub brief: bool,
-    /// When operations ran, how long, and how they ended.
+    /// Show the start time, duration and result of operations.
     pub timing: bool,
-    /// The sections beside nodes and resources.
+    /// Show node attributes.
     pub attributes: bool,
     /// Fail counts of resources on nodes.
     pub fail_counts: bool,
@@ -47,14 +47,14 @@ pub struct Wanted {
     pub nodes: Option<Vec<String>>,
     /// Only resources with one of these ids.
     pub rscs: Option<Vec<String>>,
-    /// What virtual servers and speakers say of themselves.
+    /// Show the status of virtual servers and VRRP speakers.
     pub states: bool,
-    /// Local time for dates.
+    /// UTC offset for dates, in seconds.
     pub utc_offset_s: i32,
 }
 
 impl Wanted {
-    /// Whether a node is asked for.
+    /// Whether a node is selected.
     pub(super) fn shows_node(&self, facts: &Facts, node: NodeIdx) -> bool {
         let name = facts.nodes[node].name.as_str();
         self.nodes
@@ -62,7 +62,7 @@ impl Wanted {
             .is_none_or(|names| names.iter().any(|n| n.eq_ignore_ascii_case(name)))
     }
 
-    /// Whether it runs, and only on nodes that are not asked for.
+    /// Whether the resource runs only on nodes that are not selected.
     pub(super) fn elsewhere(&self, facts: &Facts, rsc: RscIdx) -> bool {
         if self.nodes.is_none() || !is_active(facts, rsc, false) {
             return false;
@@ -72,7 +72,7 @@ impl Wanted {
         !nodes.any(|node| self.shows_node(facts, node))
     }
 
-    /// Whether the resource, anything around it or anything in it is asked for. (rules/simulation §5.7)
+    /// Whether the resource, an ancestor or a descendant is selected. (rules/simulation §5.7)
     pub(super) fn shows_rsc(&self, facts: &Facts, rsc: RscIdx) -> bool {
         if self.rscs.is_none() {
             return true;
@@ -90,8 +90,8 @@ impl Wanted {
             .any(|part| self.names(facts, part))
     }
 
-    /// Whether the history of a primitive is shown: as soon as any other instance of its clone, or any other part of its
-    /// bundle, is asked for; but not for the sake of other members of a group. (rules/simulation §5.7)
+    /// Whether a primitive's history is shown. Selecting another instance of its clone or part of
+    /// its bundle shows it; selecting another member of its group does not. (rules/simulation §5.7)
     pub(super) fn shows_history_of(&self, facts: &Facts, rsc: RscIdx) -> bool {
         let root = facts.root_of(rsc);
         if matches!(facts.rscs[root].kind, Kind::Group(_)) {
@@ -101,19 +101,20 @@ impl Wanted {
         self.shows_rsc(facts, rsc) || parts.any(|part| self.names(facts, part))
     }
 
-    /// Whether a failure is shown: only what is asked for by its own name counts, not the group or clone that it is in.
+    /// Whether a failure is shown. The resource must be selected by its own name, not by its group
+    /// or clone.
     pub(super) fn shows_failure_of(&self, facts: &Facts, rsc: RscIdx) -> bool {
         self.rscs.is_none() || self.names(facts, rsc)
     }
 
-    /// Whether it is asked for by its own name.
+    /// Whether the resource is selected by its own name.
     pub(super) fn names(&self, facts: &Facts, rsc: RscIdx) -> bool {
         let it = &facts.rscs[rsc];
         let named = |id: &String| it.id == id.as_str() || *it.printable_id() == id.as_str();
         self.rscs.as_ref().is_some_and(|ids| ids.iter().any(named))
     }
 
-    /// Only what belongs to this node, or to nodes with this tag. A name that nobody has selects nothing.
+    /// Selects only this node, or the nodes with this tag. An unknown name selects nothing.
     pub fn only_node(&mut self, facts: &Facts, name: &str) {
         let tagged = facts.tags.get(name).into_iter().flatten();
         let of_tag = tagged
@@ -128,7 +129,7 @@ impl Wanted {
         });
     }
 
-    /// Only what belongs to this resource, or to resources with this tag.
+    /// Selects only this resource, or the resources with this tag.
     pub fn only_rsc(&mut self, facts: &Facts, id: &str) {
         let known = facts
             .rscs
@@ -148,7 +149,7 @@ impl Wanted {
     }
 }
 
-/// Whether it runs: everywhere it could (`all`), or anywhere. (rules/simulation §5.1)
+/// Whether all of the resource's parts (`all`), or any of them, are active. (rules/simulation §5.1)
 pub(super) fn is_active(facts: &Facts, rsc: RscIdx, all: bool) -> bool {
     let it = &facts.rscs[rsc];
     match &it.kind {
@@ -175,7 +176,7 @@ pub(super) fn is_active(facts: &Facts, rsc: RscIdx, all: bool) -> bool {
     }
 }
 
-/// What a replica is made of, in the order in which it is shown.
+/// Returns the parts of a replica in display order.
 pub(super) fn parts_of(replica: &Replica) -> impl Iterator<Item = RscIdx> + use<> {
     [
         replica.ip,
@@ -187,7 +188,7 @@ pub(super) fn parts_of(replica: &Replica) -> impl Iterator<Item = RscIdx> + use<
     .flatten()
 }
 
-/// The primitives in a resource; those of replicas in the order in which they are shown.
+/// Returns the primitives of a resource, with replica parts in display order.
 pub(super) fn parts(facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> {
     let it = &facts.rscs[rsc];
     match &it.kind {

@@ -1,4 +1,5 @@
-//! The same status as elements, with the names and nesting that crmsh, pcs and other clients read. (rules/simulation §15)
+//! The status as XML, with the element names and nesting that crmsh, pcs and other clients expect.
+//! (rules/simulation §15)
 
 use super::{
     clone::configured_role,
@@ -11,7 +12,7 @@ use crate::policy::{NodeIdx, RscIdx};
 use crate::terms::{CrmExit, DateTime, ExecStatus, OcfExit, Verb};
 use crate::xml::{Element, Node};
 
-/// Version of the output's form that we follow.
+/// The Pacemaker XML API version that this output follows.
 const API_VERSION: &str = "2.42";
 
 /// An element that holds only text.
@@ -21,12 +22,12 @@ pub(crate) fn text_element(tag: &str, text: &str) -> Element {
     element
 }
 
-/// How the output writes a yes or no.
+/// Formats a boolean attribute value.
 pub(crate) fn yes_no(yes: bool) -> &'static str {
     if yes { "true" } else { "false" }
 }
 
-/// A whole answer: what was asked, the content, how it ended.
+/// Builds a complete result document: request, content and exit status.
 pub fn envelope(
     request: &str,
     content: impl IntoIterator<Item = Element>,
@@ -104,8 +105,8 @@ fn node_element(facts: &Facts, node: NodeIdx, wanted: &Wanted) -> Element {
     element
 }
 
-/// `resources`: all of them but removed ones that do not run; nothing when there is none. What is not asked for leaves
-/// it empty.
+/// Builds `resources` with all resources except inactive removed ones; `None` if there are none.
+/// The element is empty if the filter matches nothing.
 pub fn resources(facts: &Facts, wanted: &Wanted) -> Option<Element> {
     let shown = facts.top.iter().copied().filter(|rsc| {
         let gone = facts.rscs[*rsc].flags.removed && !is_active(facts, *rsc, false);
@@ -118,7 +119,7 @@ pub fn resources(facts: &Facts, wanted: &Wanted) -> Option<Element> {
     (!shown.is_empty()).then(|| Element::new("resources").with_children(elements))
 }
 
-/// A resource and what is in it.
+/// Builds the element for a resource and its children.
 pub(crate) fn element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
     match &facts.rscs[rsc].kind {
         Kind::Primitive => resource_element(facts, rsc, wanted),
@@ -195,7 +196,7 @@ fn group_element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
 
 fn clone_element(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Element {
     let it = &facts.rscs[rsc];
-    // As it is written, if it is a request.
+    // The target role as configured, if it is a valid role.
     let target = it
         .meta
         .get("target-role")
@@ -314,7 +315,7 @@ pub fn tickets(facts: &Facts) -> Option<Element> {
     (!elements.is_empty()).then(|| Element::new("tickets").with_children(elements))
 }
 
-/// A ticket: what counts, and all that its state says.
+/// Builds a `ticket` element with its status and all state attributes.
 pub(crate) fn ticket_element(id: &str, ticket: &Ticket) -> Element {
     let mut element = Element::new("ticket")
         .with("id", id)

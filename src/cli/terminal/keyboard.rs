@@ -1,4 +1,4 @@
-//! The keyboard read key by key, for pages that stay and change.
+//! Unbuffered keyboard input for live-updating views.
 
 use std::io::{IsTerminal, stdin};
 use std::time::Duration;
@@ -6,16 +6,17 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
-/// What ends a page besides `q`: Ctrl-C and Ctrl-D. They are read like any key, so that the terminal is left as it was.
+/// Keys that quit besides `q`: Ctrl-C and Ctrl-D. They are read as ordinary keys so that the
+/// terminal mode is restored.
 const ENDS: [u8; 2] = [3, 4];
 
-/// The keyboard, until this goes.
+/// Raw keyboard input; restores the terminal mode on drop.
 pub(crate) struct Keyboard {
     before: Option<Termios>,
 }
 
 impl Keyboard {
-    /// Of the terminal, if there is one.
+    /// Switches standard input to raw mode if it is a terminal.
     pub(crate) fn open() -> Self {
         let input = stdin();
         let before = input
@@ -27,18 +28,18 @@ impl Keyboard {
             modes
                 .local_modes
                 .remove(LocalModes::ICANON | LocalModes::ECHO | LocalModes::ISIG);
-            // Without it, keys wait for the end of a line, and the page goes on all the same.
+            // If this fails, keys need Enter, but the view keeps updating.
             let _ = tcsetattr(&input, OptionalActions::Now, &modes);
         }
         Self { before }
     }
 
-    /// Whether there is one.
+    /// Whether standard input is a terminal.
     pub(crate) fn is_there(&self) -> bool {
         self.before.is_some()
     }
 
-    /// A key, or nothing within this time.
+    /// Waits up to `pause` for a key.
     pub(crate) fn wait(&self, pause: Duration) -> Option<u8> {
         if self.before.is_none() {
             std::thread::sleep(pause);
@@ -56,7 +57,7 @@ impl Keyboard {
         let mut byte = [0];
         match rustix::io::read(&input, &mut byte) {
             Ok(1) => Some(byte[0]),
-            // The terminal is gone.
+            // The terminal was closed.
             _ => Some(ENDS[1]),
         }
     }
@@ -65,13 +66,13 @@ impl Keyboard {
 impl Drop for Keyboard {
     fn drop(&mut self) {
         if let Some(before) = &self.before {
-            // Nobody is left to tell.
+            // There is nowhere to report a failure.
             let _ = tcsetattr(stdin(), OptionalActions::Now, before);
         }
     }
 }
 
-/// Whether a key ends the page.
+/// Whether a key quits the view.
 pub(crate) fn ends(key: u8) -> bool {
     key == b'q' || ENDS.contains(&key)
 }

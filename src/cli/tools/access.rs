@@ -1,5 +1,5 @@
-//! `cibadmin --show-access`: the CIB with what a user may do to each part, as coloured lines, as headings between the
-//! lines, or as name spaces. An element without a mark is like the one around it. // rules/cluster §6
+//! `cibadmin --show-access`: the CIB annotated with a user's permissions as colours, headings or
+//! namespaces. An unmarked element inherits from its parent. // rules/cluster §6
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::{
     xml::{Element, Node, write},
 };
 
-/// How rights are shown.
+/// How permissions are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Style {
     Color,
@@ -17,7 +17,7 @@ pub(super) enum Style {
     Namespace,
 }
 
-/// Where rights change, by the indexes that lead to the element.
+/// The elements where permissions change, keyed by index path.
 type Rights = BTreeMap<Vec<usize>, Right>;
 
 fn word(right: Right) -> &'static str {
@@ -28,7 +28,7 @@ fn word(right: Right) -> &'static str {
     }
 }
 
-/// The parts of the document at these places, with the rights shown; with `heads` without what is in them.
+/// Renders the elements at `places` with their permissions; with `heads`, without their children.
 pub(super) fn render(
     root: &Element,
     user: &str,
@@ -48,7 +48,7 @@ pub(super) fn render(
         let Some(element) = root.at(place) else {
             continue;
         };
-        // A part has the right of what is around it, unless it has one of its own.
+        // An element inherits its ancestor's permission unless it has its own.
         let around = (0..place.len())
             .rev()
             .find_map(|length| rights.get(&place[..length]));
@@ -66,13 +66,13 @@ struct Page<'a> {
     rights: &'a Rights,
     style: Style,
     heads: bool,
-    /// How deep in the document the part begins that is shown.
+    /// Depth of the element being shown.
     top: usize,
     out: String,
 }
 
 impl Page<'_> {
-    /// What users wrote; between colours it has none of its own.
+    /// Escapes user-supplied text in colour mode, so that it cannot inject escape sequences.
     fn text(&self, text: String) -> String {
         match self.style {
             Style::Color => visible(&text).into_owned(),

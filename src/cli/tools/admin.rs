@@ -1,4 +1,4 @@
-//! `crmadmin`: which nodes there are, which of them coordinates, and whether it is busy.
+//! `crmadmin`: lists the nodes, the DC and the controller state.
 
 use crate::{
     cli::{
@@ -33,7 +33,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "output-as", true),
 ];
 
-/// Run it.
+/// Runs `crmadmin`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args).with_optional(&["nodes"]);
     let (mut quiet, mut export, mut asked) = (false, false, None);
@@ -115,7 +115,7 @@ fn nodes(tool: &mut Tool, kinds: &str, quiet: bool, export: bool) -> Result<(), 
     Ok(())
 }
 
-/// All nodes that are configured: members, then what resources make nodes, guests first.
+/// Lists all configured nodes: members, then guest nodes, then remote nodes.
 fn listed(root: &Element) -> Vec<Listed> {
     let mut found = Vec::new();
     let text = |value: Option<&str>| value.unwrap_or_default().to_owned();
@@ -171,7 +171,7 @@ fn leader(status: &ClusterStatus) -> Option<&str> {
     Some(member.name.as_str())
 }
 
-/// Whether the coordinator carries out a plan, as this node knows it.
+/// Whether the DC is executing a transition, as far as this node knows.
 fn is_busy(status: &ClusterStatus) -> bool {
     let busy = status.more.pointer("/coordinator/busy");
     busy.and_then(serde_json::Value::as_bool)
@@ -192,7 +192,7 @@ fn coordinator(tool: &mut Tool, quiet: bool) -> Result<(), Failure> {
     }
 }
 
-/// What the controller of a node is doing.
+/// Prints the controller state of a node.
 fn state(tool: &mut Tool, node: &str, quiet: bool) -> Result<(), Failure> {
     let status = status(tool)?;
     let member = status
@@ -221,7 +221,7 @@ fn state(tool: &mut Tool, node: &str, quiet: bool) -> Result<(), Failure> {
     }
 }
 
-/// Whether the daemon of this node is up: it answers.
+/// Reports that the local daemon is running if it responds.
 fn server(tool: &mut Tool, quiet: bool) -> Result<(), Failure> {
     status(tool)?;
     let now = DateTime::from_epoch(crate::clock::wall_s()).ctime();

@@ -1,4 +1,4 @@
-//! `cibadmin`: queries and changes of the CIB as such. // rules/cluster §7
+//! `cibadmin`: queries and modifies the raw CIB. // rules/cluster §7
 
 use std::io::{IsTerminal, Read, Write as _};
 
@@ -102,7 +102,7 @@ struct Asked {
     schema: Option<String>,
 }
 
-/// Run it.
+/// Runs `cibadmin`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let Some(asked) = options(tool, args)? else {
         return Ok(());
@@ -201,7 +201,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
 }
 
-/// What the tool was asked for, as a document of its own or as text inside of one.
+/// Prints the result as a standalone document, or as text inside the XML envelope.
 fn output(tool: &mut Tool, element: &Element) -> Result<(), Failure> {
     output_text(tool, &write::pretty(element))
 }
@@ -211,7 +211,7 @@ fn output_text(tool: &mut Tool, text: &str) -> Result<(), Failure> {
     tool.line(text.trim_end_matches('\n'))
 }
 
-/// What was not created, in the form in which the CIB's own answer names it.
+/// Builds the element that the CIB manager returns for a failed create.
 fn refused(input: &Element) -> Element {
     let update = Element::new("failed_update")
         .with_some("id", input.id())
@@ -222,7 +222,7 @@ fn refused(input: &Element) -> Element {
     Element::new("failed").with_child(update)
 }
 
-/// The part that is asked for, with what the user may do to it.
+/// Prints the requested part of the CIB, annotated with the user's permissions.
 fn show_access(tool: &mut Tool, cib: &Cib, command: &Command, style: Style) -> Result<(), Failure> {
     let Some(acl) = Acl::of(cib, &command.origin) else {
         return output(tool, cib.root());
@@ -236,7 +236,7 @@ fn show_access(tool: &mut Tool, cib: &Cib, command: &Command, style: Style) -> R
         Target::Section(name) => {
             let parts = ["/cib", "/cib/configuration"].map(|above| format!("{above}/{name}"));
             match places(root, &parts.join("|"))? {
-                // A name that is no section's means the whole.
+                // An unknown section name selects the whole CIB.
                 none if none.is_empty() => vec![Vec::new()],
                 found => found,
             }
@@ -251,7 +251,7 @@ fn show_access(tool: &mut Tool, cib: &Cib, command: &Command, style: Style) -> R
     output_text(tool, &text)
 }
 
-/// Where the matches of an XPath are, by the indexes that lead to each.
+/// Returns the index paths of an XPath's matches.
 fn places(root: &Element, xpath: &str) -> Result<Vec<Vec<usize>>, Failure> {
     let wrong = |error: &dyn std::fmt::Display| {
         Failure::usage(format!("the XPath {xpath:?} can't be used: {error}"))
@@ -261,7 +261,7 @@ fn places(root: &Element, xpath: &str) -> Result<Vec<Vec<usize>>, Failure> {
     Ok(found.into_iter().map(|found| found.path).collect())
 }
 
-/// The same as text.
+/// Prints the paths of an XPath's matches.
 fn paths(tool: &mut Tool, root: &Element, xpath: &str) -> Result<(), Failure> {
     let lines: Vec<String> = places(root, xpath)?
         .iter()
@@ -282,7 +282,8 @@ fn paths(tool: &mut Tool, root: &Element, xpath: &str) -> Result<(), Failure> {
     output_text(tool, &lines.join("\n"))
 }
 
-/// Says where in the input the objects stand which the failure names: what is kept of a CIB has no lines.
+/// Adds the input line numbers of the objects that the error names, since the stored CIB has no
+/// line numbers.
 fn located(failure: Failure, input: &Element, file: &str) -> Failure {
     let named = |id: &str| failure.message.contains(&format!("id=\"{id}\""));
     let places: Vec<String> = input

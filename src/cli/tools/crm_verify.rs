@@ -1,5 +1,5 @@
-//! `crm_verify`: what the schema and the policy have against a configuration. There is no second set of rules: what it
-//! says is what `crm configure verify` says of everything but the agents, which need not be installed here.
+//! `crm_verify`: checks a configuration against the schema and the policy engine. It uses the same
+//! checks as `crm configure verify`, except those of agents, which need not be installed locally.
 
 use std::{io::Read, path::PathBuf};
 
@@ -41,7 +41,7 @@ enum Source {
     Pipe,
 }
 
-/// Run it.
+/// Runs `crm_verify`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let (mut source, mut save) = (None, None);
@@ -73,12 +73,12 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     if let Some(path) = &save {
         access::store(path, &write::pretty(&root))?;
     }
-    // The cluster would do the same before it looks.
+    // Upgrade first, as the cluster would.
     let root = upgrade::to_check(&root);
     chains::check(&root).map_err(|chain| Failure::new(CrmExit::CONFIG, chain.to_string()))?;
     let found = check::without_agents(&root, !live);
     if verbose && !quiet {
-        // The cluster takes them, and so does this.
+        // The cluster accepts these, so they are only warnings.
         for doubt in check::unreadable(&root, None, !live) {
             tool.error(&format!("warning: {}", doubt.text));
         }
@@ -126,7 +126,7 @@ fn read(tool: &mut Tool, source: Source) -> Result<Element, Failure> {
         let text = format!("{name} holds a <{}> and no <cib>", root.tag());
         return Err(Failure::new(CrmExit::DATA, text));
     }
-    // What is not there is empty, as where a daemon reads it.
+    // Treat missing sections as empty, as the daemon does.
     root.child_or_new("configuration");
     root.child_or_new("status");
     Ok(root)

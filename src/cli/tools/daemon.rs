@@ -1,5 +1,5 @@
-//! Pacemaker's daemons as clients start them: for their metadata and their version. We are one program, so none of them is
-//! a server; whoever starts one as such is told what to start.
+//! Stubs for Pacemaker's daemons, which clients run to get metadata and versions. Systole is a
+//! single binary, so starting one as a server only prints what to run instead.
 
 use crate::{
     cib::config::options::ClusterOption,
@@ -81,7 +81,7 @@ fn run(
             tool.line("<?xml version=\"1.0\"?>")?;
             tool.line(write::pretty(&element).trim_end())
         }
-        // Clients read the third word.
+        // Clients parse the third word.
         Some("version") => tool.line(&format!(
             "CRM Version: 3.0.2 (Systole {})",
             env!("CARGO_PKG_VERSION")
@@ -104,7 +104,7 @@ pub fn pacemakerd(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     )
 }
 
-/// What this can do, by the words that clients look for. They are facts of the build.
+/// Prints the build's features, using the keywords that clients look for.
 fn features(tool: &mut Tool) -> Result<(), Failure> {
     version(tool)?;
     tool.line(&format!(

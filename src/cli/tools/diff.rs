@@ -1,4 +1,4 @@
-//! `crm_diff`: the difference of two CIBs as a patch, and a patch applied to one. // rules/cluster §3
+//! `crm_diff`: creates a patch from two CIBs, or applies one. // rules/cluster §3
 
 use std::io::Read;
 
@@ -46,7 +46,7 @@ struct Asked {
     no_version: bool,
 }
 
-/// Run it.
+/// Runs `crm_diff`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let mut asked = Asked::default();
@@ -131,7 +131,7 @@ fn apply(tool: &mut Tool, old: &Element, patch: &Element, as_cib: bool) -> Resul
 fn compare(tool: &mut Tool, old: &Element, new: &Element, asked: &Asked) -> Result<(), Failure> {
     let mut target = new.clone();
     if asked.no_version {
-        // Versions are no difference then, whatever they are.
+        // Ignore version differences.
         for name in ["admin_epoch", "epoch", "num_updates"] {
             match old.get(name) {
                 Some(value) => target.set(name, value),
@@ -142,7 +142,7 @@ fn compare(tool: &mut Tool, old: &Element, new: &Element, asked: &Asked) -> Resu
         }
     }
     let new = &target;
-    // As the CIB's own patches are made, the order of attributes does not count; else the files should be the same.
+    // CIB patches ignore attribute order; otherwise the patch must reproduce the file exactly.
     let patch = if asked.as_cib {
         patch::diff(old, new)
     } else {
@@ -162,7 +162,7 @@ fn compare(tool: &mut Tool, old: &Element, new: &Element, asked: &Asked) -> Resu
     Err(Failure::new(CrmExit::ERROR, ""))
 }
 
-/// A patch as people read it: `--` what is gone, `++` what is new, `+` what is set, `+~` what has moved.
+/// Formats a patch for display: `--` deleted, `++` created, `+` modified, `+~` moved.
 pub(super) fn lines(patch: &Patch) -> Vec<String> {
     let mut out = Vec::new();
     if let (Some(source), Some(target)) = (patch.source, patch.target) {
@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_patch_is_read_line_by_line() {
+    fn formats_patch_as_lines() {
         let read = |text: &str| parse(text, &Limits::CIB).unwrap();
         let old = read(
             r#"<cib epoch="1"><resources><primitive id="a"/><primitive id="b" x="1"/><!--c--></resources></cib>"#,

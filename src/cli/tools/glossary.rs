@@ -1,7 +1,7 @@
-//! What each option of a tool is for, in a few words: for `--help` and for the manual pages. Most options mean the same in
-//! every tool that has them; where one does not, the tool's own line comes before.
+//! Short descriptions of the tools' options, for `--help` and the man pages. Most options mean the
+//! same in every tool; a tool-specific entry takes precedence.
 
-/// The words for an option of a tool, by its long name.
+/// Returns the description of a tool's option, given its long name.
 pub(crate) fn text(tool: &str, option: &str) -> &'static str {
     let own = TEXTS
         .iter()
@@ -14,10 +14,10 @@ pub(crate) fn text(tool: &str, option: &str) -> &'static str {
     own.or_else(common).map_or("", |(.., text)| text)
 }
 
-/// Tool (empty: all others), option, words.
+/// Tool (empty for all tools), option and description.
 #[rustfmt::skip]
 const TEXTS: &[(&str, &str, &str)] = &[
-    // In most tools.
+    // Common options.
     ("", "help", "Show this help"),
     ("", "help-all", "The same"),
     ("", "usage", "The same"),

@@ -1,4 +1,5 @@
-//! `iso8601`: dates, durations and periods as the rules of a configuration read them, written out in full.
+//! `iso8601`: parses dates, durations and periods as configuration rules do, and prints them in
+//! full.
 
 use crate::{
     cli::{
@@ -34,7 +35,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 /// Seconds from the first day of year 1 to 1970.
 const YEAR_ONE_S: i64 = 62_135_596_800;
 
-/// How a date is written.
+/// The date output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Form {
     #[default]
@@ -48,7 +49,7 @@ enum Form {
 }
 
 impl Form {
-    /// The date in this form, in its own offset or in UTC.
+    /// Formats a date in its own offset or in UTC.
     fn write(self, date: DateTime, local: bool) -> String {
         let date = if local { date } else { date.at_offset(0) };
         match self {
@@ -63,7 +64,7 @@ impl Form {
 
 #[derive(Debug, Default)]
 struct Asked {
-    /// The text of a date, or nothing for now.
+    /// The date argument; the inner `None` means now.
     date: Option<Option<String>>,
     period: Option<String>,
     duration: Option<String>,
@@ -72,7 +73,7 @@ struct Asked {
     local: bool,
 }
 
-/// Run it.
+/// Runs `iso8601`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let mut asked = Asked::default();
@@ -137,7 +138,8 @@ fn answer(tool: &mut Tool, asked: &Asked, now: DateTime) -> Result<(), Failure> 
     let result = match (date, duration) {
         (Some(date), Some(duration)) => {
             let end = date.plus(&duration);
-            // Quirk: the end is shown in the offset of the date, and still expected in UTC.
+            // Quirk: the end is shown in the date's offset, but compared with the expected value in
+            // UTC.
             let local = asked.form.write(end, true);
             tool.line(&format!("Duration ends at: {local}"))?;
             tool.element(text_element("duration_ends", &local));
@@ -147,7 +149,7 @@ fn answer(tool: &mut Tool, asked: &Asked, now: DateTime) -> Result<(), Failure> 
     };
     match (result, &asked.expected) {
         (Some(result), Some(expected)) if shown(result) != *expected => {
-            // The result is on the screen, the exit code says that it is another one.
+            // The result is already printed; the exit code reports the mismatch.
             Err(Failure::new(CrmExit::ERROR, ""))
         }
         _ => Ok(()),
@@ -179,7 +181,8 @@ fn period(text: &str, now: DateTime) -> Option<(DateTime, DateTime)> {
     }
 }
 
-/// `   1 year  2 months 25 days 18367 seconds (5 hours 6 minutes 7 seconds)`: calendar parts, then the time of a clock.
+/// Formats `   1 year  2 months 25 days 18367 seconds (5 hours 6 minutes 7 seconds)`: calendar
+/// parts, then clock time.
 fn words(duration: &Duration) -> String {
     let plural = |number: i64| if number == 1 { "" } else { "s" };
     let days = duration
@@ -226,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_in_words() {
+    fn formats_durations() {
         for (text, wanted) in [
             (
                 "P1Y2M3W4DT5H6M7S",
@@ -243,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn periods_have_two_ends_one_of_them_a_date() {
+    fn parses_periods() {
         let now = DateTime::from_epoch(1_700_000_000);
         let show = |text: &str| {
             period(text, now).map(|(start, end)| format!("{} {}", start.ordinal(), end.ordinal()))

@@ -1,7 +1,7 @@
-//! Programs that agents and other shells call by name, in the forms that they use.
-//! Enters: arguments as Pacemaker's tools take them.
-//! Leaves: the same texts and exit codes.
-//! May touch: what `cli` may.
+//! Pacemaker-compatible tools that resource agents and other shells call by name.
+//! Inputs: arguments as Pacemaker's tools accept them.
+//! Outputs: the same output and exit codes.
+//! Side effects: the same as `cli`.
 
 mod access;
 pub mod admin;

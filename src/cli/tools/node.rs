@@ -1,4 +1,4 @@
-//! `crm_node`: who is this node, and who else is there.
+//! `crm_node`: shows the local node's identity and the cluster membership.
 
 use crate::{
     cib::Cib,
@@ -34,7 +34,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "output-to", true),
 ];
 
-/// Run it.
+/// Runs `crm_node`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let mut asked: Vec<(&str, String)> = Vec::new();
@@ -60,7 +60,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     if asked.is_empty() {
         return Err(Failure::usage("nothing is asked").cure("one of -n, -i, -l, -p, -q"));
     }
-    // Before anything is asked of the cluster: what a script got wrong shall not depend on who is there.
+    // Check before contacting the cluster, so that a usage error does not depend on the cluster's
+    // state.
     if let Some((_, node)) = asked.iter().find(|(name, _)| *name == "remove" && !force) {
         return Err(Failure::usage(format!(
             "removing {node:?} makes the cluster forget the node"
@@ -124,7 +125,7 @@ fn answer(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> {
     }
 }
 
-/// A fact about one node.
+/// Prints one property of a node.
 fn one(tool: &mut Tool, name: &str, value: &str) -> Result<(), Failure> {
     tool.line(value)?;
     tool.element(Element::new("node-info").with(name, value));

@@ -1,4 +1,4 @@
-//! Options of a tool: how they are read, and what `--help` and `--version` print of them.
+//! Option parsing for the tools, and their `--help` and `--version` output.
 
 use std::io::Write;
 
@@ -6,7 +6,7 @@ use crate::cli::failure::Failure;
 
 use super::{glossary, tool::Tool};
 
-/// What `--version` prints: clients read the second word.
+/// Prints the `--version` output; clients parse the second word.
 pub(crate) fn version(tool: &mut Tool) -> Result<(), Failure> {
     Ok(writeln!(
         tool.out,
@@ -15,7 +15,7 @@ pub(crate) fn version(tool: &mut Tool) -> Result<(), Failure> {
     )?)
 }
 
-/// What `--help` prints: clients look for names of options in it.
+/// Prints the `--help` output; clients search it for option names.
 pub(crate) fn help(
     tool: &mut Tool,
     name: &str,
@@ -40,15 +40,16 @@ pub(crate) fn help(
     Ok(())
 }
 
-/// Options of a tool, read the way getopt reads them: bundled, with `=`, and long names cut short where they are clear.
+/// A getopt-style option parser: supports bundled flags, `=` and unambiguous abbreviations of long
+/// names.
 pub(crate) struct Options<'a> {
     spec: &'a [(char, &'a str, bool)],
     words: Vec<String>,
     at: usize,
-    /// What was given right behind an option whose value may be left out.
+    /// The value attached to an option whose value is optional.
     attached: Option<String>,
     may_have_value: &'a [&'a str],
-    /// Words that are no options.
+    /// Positional arguments.
     pub(crate) free: Vec<String>,
 }
 
@@ -65,13 +66,14 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// The same, and these options (without a value in `spec`) may have one, which `optional` takes.
+    /// Marks options (declared without a value in `spec`) as taking an optional value, which
+    /// `optional` returns.
     pub(crate) fn with_optional(mut self, names: &'a [&'a str]) -> Self {
         self.may_have_value = names;
         self
     }
 
-    /// The next option by its long name, with its value.
+    /// Returns the next option's long name and value.
     pub(crate) fn next(&mut self) -> Result<Option<(&'a str, String)>, Failure> {
         self.attached = None;
         while let Some(word) = self.words.get(self.at).cloned() {
@@ -140,12 +142,12 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// A value that was given right behind the last option.
+    /// Takes the value attached to the last option.
     pub(crate) fn attached(&mut self) -> Option<String> {
         self.attached.take()
     }
 
-    /// A value that may follow the last option, and may be left out.
+    /// Takes the last option's optional value, attached or in the next argument.
     pub(crate) fn optional(&mut self) -> Option<String> {
         if let Some(attached) = self.attached.take() {
             return Some(attached);

@@ -1,5 +1,5 @@
-//! `crm_rule`: whether a rule of the configuration is in effect, now or at another time. Only what a clock can say is
-//! answered, so a rule has to have one date condition.
+//! `crm_rule`: checks whether a rule is in effect, now or at another time. Only time is evaluated,
+//! so the rule must have exactly one date expression.
 
 use crate::{
     cli::{
@@ -26,10 +26,10 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "output-as", true),
 ];
 
-/// Exit code for a rule that can't be judged by a clock.
+/// Exit code for a rule that cannot be evaluated by time alone.
 const UNIMPLEMENTED: CrmExit = CrmExit(3);
 
-/// Run it.
+/// Runs `crm_rule`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let (mut check, mut text, mut date, mut rules) = (false, None, None, Vec::new());
@@ -54,7 +54,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let now_s = clock::wall_s();
     let mut now = DateTime::from_epoch(now_s).at_offset(clock::utc_offset_s(now_s));
     if let Some(date) = date {
-        // What stands behind a slash would be the end of a period; its start is the date.
+        // If the argument is a period, use its start.
         let start = date.split('/').next().unwrap_or_default();
         now = DateTime::parse(start, now).map_err(|_| {
             Failure::new(CrmExit::DATA, format!("Invalid date specified: '{date}'"))
@@ -72,7 +72,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
 }
 
-/// The XML that was given, from standard input when that is asked for, or else the CIB.
+/// Returns the XML from the argument or standard input, or else the CIB.
 fn document(tool: &mut Tool, text: Option<String>) -> Result<Element, Failure> {
     let text = match text {
         None => return Ok(tool.access.cib()?.into_root()),
@@ -88,7 +88,7 @@ fn document(tool: &mut Tool, text: Option<String>) -> Result<Element, Failure> {
     })
 }
 
-/// Say whether one rule is in effect.
+/// Prints whether one rule is in effect.
 fn one(tool: &mut Tool, document: &Element, id: &str, now: DateTime) -> Result<CrmExit, Failure> {
     let (exit, outcome) = match judge(document, id, now) {
         Ok(DateVerdict::InEffect) => (CrmExit::OK, Ok("is still in effect")),
@@ -112,7 +112,7 @@ fn one(tool: &mut Tool, document: &Element, id: &str, now: DateTime) -> Result<C
     Ok(exit)
 }
 
-/// What the clock says about the only date condition of a rule.
+/// Evaluates the single date expression of a rule.
 fn judge(
     document: &Element,
     id: &str,
@@ -134,7 +134,7 @@ fn judge(
     let by_spec = date
         .get("operation")
         .is_some_and(|operation| operation.eq_ignore_ascii_case("date_spec"));
-    // What repeats each day or year is never over, so the answer would change all the time.
+    // A daily or yearly recurrence never expires, so the result would keep changing.
     if by_spec
         && !date
             .child("date_spec")
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_date_is_to_come_in_effect_or_over() {
+    fn classifies_date_expressions() {
         for (attributes, wanted) in [
             ("operation='gt' start='2026-11-21'", DateVerdict::InEffect),
             ("operation='gt' start='2026-11-22'", DateVerdict::NotYet),
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_date_spec_with_years_can_be_over() {
+    fn date_spec_with_years_can_expire() {
         let spec = |attributes: &str| {
             judged(&format!(
                 "<date_expression id='d' operation='date_spec'><date_spec id='s' {attributes}/></date_expression>"
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn there_has_to_be_one_date() {
+    fn requires_exactly_one_date_expression() {
         let exit = |conditions: &str| judged(conditions).map_err(|(exit, _)| exit);
         let date = "<date_expression id='d' operation='gt' start='2026-01-01'/>";
         assert_eq!(exit(""), Err(UNIMPLEMENTED));

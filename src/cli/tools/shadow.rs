@@ -1,7 +1,8 @@
-//! `crm_shadow`: a copy of the CIB on which other tools work, and which is committed as a whole or thrown away.
+//! `crm_shadow`: manages shadow CIBs, which other tools edit and which are then committed or
+//! discarded as a whole.
 //!
-//! The copy is a file; `CIB_shadow` names the one that is active, and then every tool reads and writes it instead of the
-//! cluster. This tool alone looks at both.
+//! A shadow CIB is a file. While `CIB_shadow` names one, every tool reads and writes it instead of
+//! the cluster. Only this tool accesses both.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -59,7 +60,7 @@ struct Asked {
     schema: Option<String>,
 }
 
-/// Run it.
+/// Runs `crm_shadow`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let mut asked = Asked::default();
@@ -102,8 +103,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         "reset" => {
             let what =
                 "The reset command overwrites the shadow copy with the active configuration.";
-            // Today's tool wants to be told that the copy in use is meant. That of 2.1 did not, and its clients reset so; also
-            // one that is named where none is in use.
+            // The current tool requires --force to reset the active shadow CIB. Version 2.1 did
+            // not, and its clients rely on that, also for resetting a named one while none is
+            // active.
             let unused = access::active_shadow().is_none();
             let there = access::shadow_file(OsStr::new(&name)).exists();
             let plain = active_is(&name) && !dialect::is_todays() || unused && there;
@@ -186,7 +188,7 @@ fn active_is(name: &str) -> bool {
     access::active_shadow().is_some_and(|active| active == *name)
 }
 
-/// What overwrites or removes needs to be meant.
+/// Requires --force for a command that overwrites or deletes.
 fn meant(name: &str, force: bool, what: &str, victim: &str) -> Result<(), Failure> {
     if force {
         return Ok(());
@@ -209,7 +211,7 @@ fn created(tool: &mut Tool, name: &str, asked: &Asked) -> Result<(), Failure> {
     enter(tool, name, asked, what)
 }
 
-/// Tells how to work on a copy, or begins a shell in which it is active.
+/// Prints how to activate a shadow CIB, or starts a shell in which it is active.
 fn enter(tool: &mut Tool, name: &str, asked: &Asked, what: &str) -> Result<(), Failure> {
     let terminal = std::io::IsTerminal::is_terminal(&std::io::stdin());
     if asked.batch || tool.xml() || !terminal || active_is(name) {
@@ -221,7 +223,7 @@ fn enter(tool: &mut Tool, name: &str, asked: &Asked, what: &str) -> Result<(), F
     let mut program = terminal_program(&shell);
     program.env("CIB_shadow", name);
     program.env("PS1", format!("shadow[{name}] # "));
-    // How the shell of the user ended is none of our business.
+    // Ignore the exit status of the user's shell.
     program.status().map(|_| ()).map_err(|error| {
         Failure::new(
             CrmExit::OS_FILE,

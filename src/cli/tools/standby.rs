@@ -1,4 +1,4 @@
-//! `crm_standby` and `crm_failcount`: the two attributes of nodes that people ask for most, by names of their own.
+//! `crm_standby` and `crm_failcount`: shortcuts for the two most commonly used node attributes.
 
 use crate::{
     cli::{
@@ -58,7 +58,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let anywhere = lifetime.is_none();
     let lifetime = match lifetime {
         Some(lifetime) => lifetime,
-        // Standby for good hides what is set until the node leaves.
+        // A permanent standby attribute overrides the transient one.
         None if query && !has_own(tool, &node)? => "reboot".to_owned(),
         None => "forever".to_owned(),
     };
@@ -75,14 +75,14 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         None if delete => asked.delete = true,
         None => {
             asked.query = true;
-            // Quirk: whoever asks for one of the two is told when it is not set.
+            // Quirk: with an explicit lifetime, an unset attribute is an error.
             asked.default = anywhere.then(|| "off".to_owned());
         }
     }
     attribute::one(tool, &asked)
 }
 
-/// Whether standby is set with the node itself, not with its status.
+/// Whether the node has a permanent standby attribute.
 fn has_own(tool: &mut Tool, node: &str) -> Result<bool, Failure> {
     let root = tool.access.cib()?.into_root();
     let entry = object::node(&root, node);
@@ -108,7 +108,7 @@ const FAILCOUNT: &[(char, &str, bool)] = &[
     ('l', "lifetime", true),
 ];
 
-/// `crm_failcount`: how often a resource failed on a node, all operations together or one.
+/// `crm_failcount`: the fail count of a resource on a node, for one operation or all.
 pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(FAILCOUNT, args);
     let (mut rsc, mut operation, mut interval, mut node) = (None, None, None, None);
@@ -140,7 +140,7 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             .cure("--query shows the fail count, --delete forgets the failures"));
     }
     if value.is_some_and(|value| value != "0") {
-        // A failure is counted where it happens; only forgetting is for people.
+        // Fail counts are incremented only by real failures; operators can only clear them.
         return Err(Failure::usage("a count can only be set to 0"));
     }
     let node = match node {

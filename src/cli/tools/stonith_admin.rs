@@ -1,4 +1,5 @@
-//! `stonith_admin`: nodes fenced and confirmed as dead, fence devices asked, the history of fencing. // rules/cluster §16.11
+//! `stonith_admin`: fences nodes, confirms fencing manually, queries fence devices and shows the
+//! fencing history. // rules/cluster §16.11
 
 use std::collections::BTreeMap;
 
@@ -62,10 +63,10 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "text-fancy", false),
 ];
 
-/// For one device, where the command line says nothing. // rules/cluster §16.3
+/// Default timeout per device. // rules/cluster §16.3
 const TIMEOUT_MS: u64 = 120_000;
 
-/// What the command line says beside the command itself.
+/// The command-line options other than the command.
 #[derive(Debug, Default)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -87,7 +88,7 @@ struct Asked {
     by_id: bool,
 }
 
-/// Run it.
+/// Runs `stonith_admin`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let mut asked = Asked {
@@ -109,7 +110,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "output-as" => tool.output_as(&value)?,
             "output-to" => tool.output_to(&value)?,
             name if asked.take(name, &value)? => {}
-            // The first one counts.
+            // The first command wins.
             _ => drop(command.get_or_insert((name, value))),
         }
     }
@@ -170,7 +171,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 }
 
 impl Asked {
-    /// Takes an option; false for a command.
+    /// Applies an option. Returns false if it is a command.
     fn take(&mut self, name: &str, value: &str) -> Result<bool, Failure> {
         let ms = |value: &str| {
             let wrong =
@@ -196,7 +197,8 @@ impl Asked {
                 self.params.insert(value.to_owned(), found);
             }
             "device" => self.devices.push(value.to_owned()),
-            // What is no number is no level, and said so with the target.
+            // A non-numeric index becomes an invalid level, which is reported later with the
+            // target.
             "index" => self.index = value.parse().unwrap_or(u32::MAX),
             "timeout" => self.timeout_ms = ms(value)?,
             "tolerance" => self.tolerance_ms = ms(value)?,
@@ -232,7 +234,7 @@ fn ask(tool: &mut Tool, asked: Question) -> Result<Reply, Failure> {
     question(&mut *tool.access, asked)
 }
 
-/// What a reply that should say "done" says, with its exit code.
+/// Converts a fencer reply to success, or to an error with its exit code.
 fn done(reply: Reply, failed: impl Fn(CrmExit, String) -> Failure) -> Result<(), Failure> {
     match reply {
         Reply::NoDevice(_) => Err(failed(CrmExit::NO_SUCH, "No such device".into())),
@@ -249,7 +251,7 @@ fn exit_of(why: &fencer::Failure) -> CrmExit {
     }
 }
 
-/// Clients look at the first words.
+/// Formats a fencer failure; clients match on the first words.
 fn text_of(why: &fencer::Failure) -> String {
     match why {
         fencer::Failure::NoDevice(_) | fencer::Failure::CannotRun(_) => {
@@ -269,7 +271,7 @@ fn fence(tool: &mut Tool, asked: &Asked, node: String, action: Action) -> Result
         delay: asked.delay,
         tolerance_ms: asked.tolerance_ms,
         client: asked.tag.clone().unwrap_or_else(|| {
-            // As in what Pacemaker's tools call themselves.
+            // The client name format of Pacemaker's tools.
             format!("stonith_admin.{}", std::process::id())
         }),
     };
@@ -282,7 +284,7 @@ fn fence(tool: &mut Tool, asked: &Asked, node: String, action: Action) -> Result
     done(ask(tool, question)?, failed)
 }
 
-/// Nobody fences a node that is not there.
+/// Fails if the node is unknown.
 fn known(tool: &mut Tool, node: &str) -> Result<(), Failure> {
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
@@ -313,7 +315,7 @@ fn names(tool: &mut Tool, question: Question) -> Result<Vec<String>, Failure> {
     }
 }
 
-/// `-s`: whom a device can fence.
+/// `-s`: lists the nodes that a device can fence.
 fn targets(tool: &mut Tool, asked: &Asked, device: &str) -> Result<(), Failure> {
     let failed = |exit, why| Failure::new(exit, format!("Couldn't list targets: {why}"));
     let question = Question::Targets(device.into(), asked.timeout_ms);
@@ -323,7 +325,7 @@ fn targets(tool: &mut Tool, asked: &Asked, device: &str) -> Result<(), Failure> 
     list(tool, ("fence targets", "fence target"), names)
 }
 
-/// An answer that is no failure.
+/// Sends a request and converts a failure reply to an error.
 fn ask_ok(
     tool: &mut Tool,
     question: Question,
@@ -334,7 +336,7 @@ fn ask_ok(
     Ok(reply)
 }
 
-/// Names, and how many there are.
+/// Prints names and their count.
 fn list(tool: &mut Tool, (title, one): (&str, &str), names: Vec<String>) -> Result<(), Failure> {
     for name in &names {
         tool.line(name)?;
@@ -359,7 +361,7 @@ fn count(tool: &mut Tool, one: &str, number: usize) -> Result<(), Failure> {
     tool.line(&format!("{number} {one}{s} found"))
 }
 
-/// `-r`, `-d`: levels beside those of the configuration.
+/// `-r`, `-d`: adds or removes topology levels outside the configuration.
 fn level(tool: &mut Tool, asked: Asked, command: &str, given: &str) -> Result<(), Failure> {
     let target = match (given.strip_prefix('@'), given.split_once('=')) {
         (Some(pattern), _) => LevelTarget::Pattern(pattern.to_owned()),
@@ -393,7 +395,7 @@ fn level(tool: &mut Tool, asked: Asked, command: &str, given: &str) -> Result<()
     done(ask(tool, question)?, failed)
 }
 
-/// `-K`: the agent's own opinion of its parameters.
+/// `-K`: validates the parameters with the agent.
 fn validate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let agent = asked.agent("--validate")?;
     let installed = agents::fence_agents().contains(&agent);
@@ -426,7 +428,7 @@ fn validate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     if valid {
         return Ok(());
     }
-    // It has been said already.
+    // The error has already been printed.
     let exit = if installed {
         CrmExit::ERROR
     } else {
@@ -435,7 +437,7 @@ fn validate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     Err(Failure::new(exit, ""))
 }
 
-/// `-H`: what was fenced.
+/// `-H`: the fencing history.
 fn history(tool: &mut Tool, asked: &Asked, node: &str) -> Result<(), Failure> {
     let all = node == "*" || node.is_empty();
     if asked.cleanup {
@@ -452,7 +454,7 @@ fn history(tool: &mut Tool, asked: &Asked, node: &str) -> Result<(), Failure> {
     let of_node = recorded(tool, asked.broadcast)?
         .only(|record| all || record.target.as_str().eq_ignore_ascii_case(node));
     let wanted = wanted();
-    // People see the last success unless they want everything; programs get everything.
+    // Text output shows only the last success unless verbose; XML includes everything.
     let shown = if asked.verbose {
         of_node.clone()
     } else {
@@ -493,7 +495,7 @@ fn recorded(tool: &mut Tool, gather: bool) -> Result<Fencing, Failure> {
     }
 }
 
-/// `-h`: when a node was fenced last.
+/// `-h`: when a node was last fenced.
 fn last(tool: &mut Tool, asked: &Asked, node: String) -> Result<(), Failure> {
     let name = if asked.by_id {
         let cib = tool.access.cib()?;

@@ -1,4 +1,5 @@
-//! `crm_ticket`: tickets that say whether this site may run what depends on them. (rules/input §17)
+//! `crm_ticket`: manages tickets, which determine whether this site may run the resources that
+//! depend on them. (rules/input §17)
 
 use std::collections::BTreeMap;
 
@@ -49,16 +50,16 @@ const OPTIONS: &[(char, &str, bool)] = &[
 #[derive(Debug, Default)]
 struct Asked {
     ticket: Option<String>,
-    /// The question, or `cleanup`; changes have none.
+    /// The query command, or `cleanup`; `None` for changes.
     command: Option<&'static str>,
     get: String,
     default: Option<String>,
-    /// In their order.
+    /// The attribute changes, in order.
     changes: Vec<ticket::Change>,
     force: bool,
 }
 
-/// Run it.
+/// Runs `crm_ticket`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let Some(asked) = options(tool, args)? else {
         return Ok(());
@@ -114,7 +115,7 @@ fn options(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
                     return Err(no_value(&name));
                 }
             }
-            // A value belongs to the name before it.
+            // A value belongs to the preceding name.
             "attr-value" => {
                 if let Some(name) = unset.take() {
                     set(&name, &value);
@@ -145,7 +146,7 @@ fn need(asked: &Asked, exit: CrmExit) -> Result<&str, Failure> {
         .ok_or_else(|| Failure::new(exit, "Must supply ticket ID with -t").cure("say -t TICKET"))
 }
 
-/// Tickets with a state, and those that only a constraint knows.
+/// Returns the tickets that have a state or are referenced by a constraint.
 fn known(tool: &mut Tool) -> Result<BTreeMap<String, Ticket>, Failure> {
     let cib = tool.access.cib()?;
     let mut known: BTreeMap<String, Ticket> = facts_of(&cib)
@@ -304,7 +305,7 @@ fn constraints(tool: &mut Tool, id: Option<&str>) -> Result<(), Failure> {
 }
 
 fn get(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    // Quirk: a question without a ticket is answered as if there were none, not as wrong usage.
+    // Quirk: a query without a ticket fails as not found, not as a usage error.
     let id = need(asked, CrmExit::NO_SUCH)?;
     let value = ticket::get(&mut *tool.access, id, &asked.get)?;
     let value = value.or_else(|| asked.default.clone());
@@ -322,7 +323,7 @@ fn cleanup(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let id = need(asked, CrmExit::USAGE)?;
     let root = tool.access.cib()?.into_root();
     let Some(found) = ticket::state(&root, id) else {
-        // What is to be gone whatever it takes, and is not there, is gone.
+        // With --force, cleaning up a missing ticket succeeds.
         return if asked.force {
             tool.line(&format!("Cleaned up {id}"))
         } else {
@@ -360,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn details_name_every_attribute() {
+    fn details_list_every_attribute() {
         assert_eq!(line("A", &ticket(&[]), true), "A\trevoked");
         let standby = ticket(&[("standby", "false")]);
         assert_eq!(line("A", &standby, true), "A\trevoked\t(standby=false)");
@@ -375,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ticket_without_state_is_known_by_its_constraint() {
+    fn finds_stateless_ticket_through_its_constraint() {
         let text = "<cib><configuration><constraints><rsc_ticket id='c' rsc='r' ticket='B'/>\
                     <rsc_ticket id='d' rsc='s' ticket='C'/></constraints></configuration></cib>";
         let root = crate::xml::parse(text, &crate::xml::Limits::CIB).unwrap();

@@ -1,7 +1,7 @@
-//! What a tool says, in the form that was asked for: lines for people, or one document for programs.
+//! Tool output in the requested format: text lines or a single XML document.
 //!
-//! A tool does not ask which form it is. It says a line (`line`) where people read, an element (`element`) where
-//! programs do, and an error (`error`) in either; the frame with the exit code is closed once, at the end.
+//! A tool does not check the format. It calls `line` for text, `element` for XML and `error` for
+//! both; the envelope with the exit code is written once, at the end.
 //! (rules/simulation §15)
 
 use std::io::Write;
@@ -12,20 +12,20 @@ use crate::{
     xml::{Element, write},
 };
 
-/// What a tool works with.
+/// The context of a running tool.
 pub struct Tool {
     /// The cluster or a file.
     pub access: Box<dyn Access>,
     /// Standard output.
     pub out: Out,
-    /// What was said, where it is written at the end.
+    /// Output that is buffered until the end.
     pub(crate) answer: Answer,
 }
 
-/// The form of a tool's output (`--output-as`).
+/// The output format of a tool (`--output-as`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Format {
-    /// Lines.
+    /// Plain text.
     #[default]
     Text,
     /// A `pacemaker-result` document.
@@ -34,19 +34,19 @@ pub(crate) enum Format {
     None,
 }
 
-/// What was said so far in a form that is written at the end.
+/// The buffered output of a tool.
 #[derive(Debug, Default)]
 pub(crate) struct Answer {
-    /// The form that was asked for.
+    /// The requested format.
     pub(crate) format: Format,
-    /// The command line, as the document repeats it.
+    /// The command line, as echoed in the XML document.
     pub(crate) request: String,
     elements: Vec<Element>,
     errors: Vec<String>,
 }
 
 impl Answer {
-    /// Nothing said yet by the tool that was called so.
+    /// Creates an empty result for this command line.
     pub(crate) fn new(name: &str, args: &[String]) -> Self {
         let words = std::iter::once(name).chain(args.iter().map(String::as_str));
         Answer {
@@ -57,10 +57,10 @@ impl Answer {
 }
 
 impl Tool {
-    /// Take the form from the value of `--output-as`.
+    /// Sets the format from the value of `--output-as`.
     ///
     /// # Errors
-    /// Wrong usage: a form that the tool does not know.
+    /// Returns a usage error for an unknown format.
     pub(crate) fn output_as(&mut self, name: &str) -> Result<(), Failure> {
         self.answer.format = match name {
             "text" => Format::Text,
@@ -74,10 +74,10 @@ impl Tool {
         Ok(())
     }
 
-    /// Write to the file that the value of `--output-to` names.
+    /// Redirects the output to the file named by `--output-to`.
     ///
     /// # Errors
-    /// It can't be made.
+    /// Fails if the file cannot be created.
     pub(crate) fn output_to(&mut self, name: &str) -> Result<(), Failure> {
         if name == "-" {
             return Ok(());
@@ -90,15 +90,15 @@ impl Tool {
         Ok(())
     }
 
-    /// True when a document is asked for.
+    /// Whether XML output was requested.
     pub(crate) fn xml(&self) -> bool {
         self.answer.format == Format::Xml
     }
 
-    /// A line for people.
+    /// Prints a line in text mode.
     ///
     /// # Errors
-    /// Standard output is gone.
+    /// Fails if standard output is closed.
     pub(crate) fn line(&mut self, text: &str) -> Result<(), Failure> {
         if self.answer.format == Format::Text {
             writeln!(self.out, "{text}")?;
@@ -106,24 +106,24 @@ impl Tool {
         Ok(())
     }
 
-    /// An element for programs.
+    /// Adds an element in XML mode.
     pub(crate) fn element(&mut self, element: Element) {
         if self.xml() {
             self.answer.elements.push(element);
         }
     }
 
-    /// Something went wrong, and the tool goes on or ends with an exit code of its own.
+    /// Reports an error message; the caller decides whether to continue and which exit code to use.
     pub(crate) fn error(&mut self, text: &str) {
         if self.xml() {
             self.answer.errors.push(text.to_owned());
         } else {
-            // Nobody is there to read it when standard error is gone.
+            // Nothing can be reported if standard error is closed.
             let _ = writeln!(Out::on(std::io::stderr()), "{text}");
         }
     }
 
-    /// Close the answer: how it ended, and the document when one is asked for.
+    /// Reports the result, writes the XML document if requested, and returns the exit code.
     pub(crate) fn close(&mut self, name: &str, result: Result<(), Failure>) -> CrmExit {
         let finds_nothing = |failure: &Failure| failure.exit == CrmExit::NO_SUCH;
         if result.as_ref().err().is_none_or(finds_nothing)
@@ -155,7 +155,7 @@ impl Tool {
             self.out.flush()
         };
         match written {
-            // A reader that has seen enough is no failure.
+            // A closed output pipe is not an error.
             Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => CrmExit::IO,
             _ => exit,
         }

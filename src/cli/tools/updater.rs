@@ -1,5 +1,6 @@
-//! `attrd_updater`: transient attributes, through the attribute manager of the daemon on this node. Without a daemon
-//! (`CIB_file`) the document alone is read and changed: nothing waits there, and nothing is private.
+//! `attrd_updater`: manages transient attributes through the local daemon's attribute manager.
+//! Without a daemon (`CIB_file`), it reads and edits the CIB directly, with no dampening and no
+//! private attributes.
 
 use std::io::{Read as _, Write as _};
 
@@ -105,12 +106,12 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             _ => {}
         }
     }
-    // An update without a value is a query, as agents of old call it.
+    // Default to a query, as old agents expect.
     let command = asked.command.unwrap_or(Do::Query);
     if command == Do::Refresh {
         return match tool.access.live() {
             true => manager::done(manager::ask(&mut *tool.access, &Request::Refresh)?),
-            // A file waits for nothing.
+            // A file has no pending writes.
             false => Ok(()),
         };
     }
@@ -123,7 +124,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 
 fn wait(word: &str) -> Result<Wait, Failure> {
     match word {
-        // Nobody waits for more than it takes to know.
+        // `no` also waits for the local node, to learn whether the change was accepted.
         "no" | "local" => Ok(Wait::Local),
         "cluster" => Ok(Wait::Cluster),
         other => Err(Failure::usage(format!("{other:?} is nothing to wait for"))
@@ -142,7 +143,7 @@ fn live(tool: &mut Tool, command: Do, asked: Asked) -> Result<(), Failure> {
     }
     let node = node_name(&asked).map(NodeName::from);
     if command == Do::Lines {
-        // To wait for the CIB with each of hundreds would take long.
+        // Waiting for a CIB write after each of hundreds of lines would be slow.
         let wait = match asked.wait {
             Wait::Written | Wait::Local => Wait::Local,
             Wait::Cluster => Wait::Cluster,
@@ -204,7 +205,7 @@ fn live(tool: &mut Tool, command: Do, asked: Asked) -> Result<(), Failure> {
     manager::done(manager::ask(&mut *tool.access, &request)?)
 }
 
-/// Names and values on standard input; who has no value is to be deleted.
+/// Reads names and values from standard input; a name without a value is deleted.
 fn lines() -> Result<Vec<(String, Option<String>)>, Failure> {
     let mut bytes = Vec::new();
     std::io::stdin().lock().read_to_end(&mut bytes)?;
@@ -217,7 +218,7 @@ fn lines() -> Result<Vec<(String, Option<String>)>, Failure> {
     Ok(lines.map(pair).collect())
 }
 
-/// Agents on remote nodes say for whom they speak.
+/// Returns the explicitly named node. Agents on remote nodes name their node.
 fn node_name(asked: &Asked) -> Option<String> {
     let node = asked.node.clone();
     node.filter(|n| !matches!(n.as_str(), "" | "auto" | "localhost"))
@@ -304,7 +305,7 @@ fn on_file(tool: &mut Tool, command: Do, asked: Asked) -> Result<(), Failure> {
     attribute::transient(&mut *tool.access, &uname, &id, &name, value.as_deref())
 }
 
-/// Name and id of the node that is meant, which is this one if none was named.
+/// Returns the name and id of the given node, defaulting to the local one.
 fn whose(
     tool: &mut Tool,
     root: &Element,

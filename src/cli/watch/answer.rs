@@ -1,31 +1,32 @@
-//! What a program says about a CIB, line by line, and how two of them differ.
+//! A scheduler's result for a CIB as lines of text, and the differences between two results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What somebody says about a CIB.
+/// One scheduler's result for a CIB.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Answer {
-    /// What is to happen, a line each, words separated by one blank.
+    /// The transition summary, one action per line, with whitespace collapsed.
     pub summary: Vec<String>,
-    /// Where what may run.
+    /// The placement scores.
     pub scores: Vec<String>,
-    /// Actions and what they wait for.
+    /// The actions and their dependencies.
     pub graph: Vec<String>,
 }
 
-/// What the two sides say about one resource or node, where it is not the same.
+/// The differing decisions about one resource or node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Difference {
-    /// The resource, or the node that is to be fenced.
+    /// The resource, or the node to be fenced.
     pub(crate) about: String,
-    /// What the other one does.
+    /// Pacemaker's decision.
     pub(crate) theirs: Vec<String>,
-    /// What we would do.
+    /// Systole's decision.
     pub(crate) ours: Vec<String>,
 }
 
 impl Answer {
-    /// From the text of a run without scores. Where removed resources stand in the list does not count.
+    /// Parses the summary from the output of a run without scores. Lines are sorted, so the
+    /// position of removed resources does not matter.
     pub(crate) fn summary_of(text: &str) -> Vec<String> {
         let lines = text
             .lines()
@@ -37,14 +38,15 @@ impl Answer {
         found
     }
 
-    /// From the text of a run with scores. Those of instances are left out: they are printed for tentative assignments,
-    /// too, and which of these are made differs between series. // rules/placement §13.4, §22
+    /// Parses the scores from the output of a run with scores. Clone instances are omitted: their
+    /// scores are also printed for tentative assignments, which differ between versions.
+    /// // rules/placement §13.4, §22
     pub(crate) fn scores_of(text: &str) -> Vec<String> {
         let lines = text.lines().filter(|line| line.contains(" score on "));
         let mut found: Vec<String> = lines
             .map(plain)
             .map(|line| match line.split_once(": ") {
-                // The name of the step that printed it.
+                // Strip the name of the step that printed the line.
                 Some((step, rest)) if !step.contains(' ') && rest.contains(" score on ") => {
                     rest.to_owned()
                 }
@@ -56,7 +58,7 @@ impl Answer {
         found
     }
 
-    /// Where two answers differ, by what they are about.
+    /// Returns the differences between two results, grouped by resource or node.
     pub(crate) fn against(&self, ours: &Answer) -> Vec<Difference> {
         let mut found: BTreeMap<String, Difference> = BTreeMap::new();
         for (theirs, ours) in [(&self.summary, &ours.summary), (&self.scores, &ours.scores)] {
@@ -86,7 +88,7 @@ fn plain(line: &str) -> String {
     line.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Lines of the one that the other has not, each as often as it is missing.
+/// Returns the multiset difference of `one` and `other`.
 fn rest(one: &[String], other: &[String]) -> Vec<String> {
     let mut left: BTreeMap<&String, usize> = BTreeMap::new();
     for line in other {
@@ -102,7 +104,7 @@ fn rest(one: &[String], other: &[String]) -> Vec<String> {
     missing
 }
 
-/// The resource (without the number of its instance) or the node of a line.
+/// Returns the resource (without instance number) or node that a line refers to.
 fn about(line: &str) -> String {
     let words: Vec<&str> = line.split(' ').collect();
     let name = match words[..] {
@@ -113,7 +115,7 @@ fn about(line: &str) -> String {
     name.split(':').next().unwrap_or(name).to_owned()
 }
 
-/// All names that differences are about.
+/// Returns the names of all resources and nodes with differences.
 pub(super) fn names(differences: &[Difference]) -> BTreeSet<&str> {
     differences.iter().map(|it| it.about.as_str()).collect()
 }
@@ -130,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_taken_from_what_a_run_prints() {
+    fn parses_summary_and_scores() {
         let text = "Using the original execution date\nTransition Summary:\n  * Move    vip   ( n1 -> n2 )  \n  \
                     * Fence (reboot) n3 'lost'\n\nOther:\n  * Start x\n";
         assert_eq!(
@@ -149,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_is_about_one_thing() {
+    fn groups_differences_by_resource() {
         let theirs = answer(&[
             "* Fence (reboot) n3 'x'",
             "* Move vip ( n1 -> n2 )",

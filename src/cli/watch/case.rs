@@ -1,4 +1,4 @@
-//! One CIB, what both sides said about it, and what the policy takes for true in it.
+//! A comparison case: one CIB, both schedulers' results and the cluster state derived from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,22 +9,22 @@ use crate::xml::Element;
 
 use super::Answer;
 
-/// Ids of outermost resources.
+/// Ids of top-level resources.
 pub(super) type Tops = BTreeSet<String>;
 
-/// What both sides said about a CIB, and what the policy takes for true in it.
+/// Both schedulers' results for a CIB, and the cluster state that the policy engine reads from it.
 #[derive(Debug)]
 pub struct Case<'c> {
     pub(super) cib: &'c Element,
     pub(super) theirs: Answer,
     pub(super) ours: Answer,
     pub(super) facts: Facts,
-    /// The outermost resource that something is, or is in.
+    /// Maps each id to its top-level resource.
     top: BTreeMap<String, String>,
 }
 
 impl<'c> Case<'c> {
-    /// All that is known of a case.
+    /// Creates a case.
     #[must_use]
     pub fn new(cib: &'c Element, input: &Input, theirs: Answer, ours: Answer) -> Self {
         let resources = cib.descend(&["configuration", "resources"]);
@@ -46,10 +46,10 @@ impl<'c> Case<'c> {
         }
     }
 
-    /// The outermost resource of one, by its id.
+    /// Returns the top-level resource of `rsc`.
     pub(super) fn top(&self, rsc: &str) -> Option<&str> {
         let base = rsc.split(':').next().unwrap_or(rsc);
-        // Parts of bundles stand in no CIB.
+        // The implicit parts of bundles are not in the CIB.
         let implied = || {
             let root = self.facts.root_of(self.facts.rsc_by_id(rsc)?);
             self.top.get(self.facts.rscs[root].id.as_str())
@@ -57,7 +57,7 @@ impl<'c> Case<'c> {
         self.top.get(base).or_else(implied).map(String::as_str)
     }
 
-    /// With everything that constraints link to it, however indirectly.
+    /// Extends `tops` with all resources linked to them by constraints, transitively.
     pub(super) fn linked(&self, tops: &Tops) -> Tops {
         let constraints = self.cib.descend(&["configuration", "constraints"]);
         let groups: Vec<Tops> = constraints
@@ -80,7 +80,7 @@ impl<'c> Case<'c> {
         }
     }
 
-    /// The outermost resources that a constraint names.
+    /// Returns the top-level resources that a constraint references.
     pub(super) fn named_in(&self, constraint: &Element) -> Tops {
         constraint::named(constraint)
             .filter_map(|id| self.top(id))
@@ -88,7 +88,8 @@ impl<'c> Case<'c> {
             .collect()
     }
 
-    /// The order of `pseudo_event clone-one-or-more:ord-1 ...`, and of the same for one of its sets.
+    /// Returns the ordering constraint behind `pseudo_event clone-one-or-more:ord-1 ...`, or behind
+    /// the same event for one of its sets.
     pub(super) fn of_order(&self, action: &str) -> Option<&Element> {
         let key = action.split(' ').nth(1)?;
         let (_, id) = key.split_once("one-or-more:")?;
@@ -97,7 +98,7 @@ impl<'c> Case<'c> {
             .find(|order| order.id() == Some(id) || order.descendants().any(|e| e.id() == Some(id)))
     }
 
-    /// Whether a node can run anything.
+    /// Whether a node can run resources.
     pub(super) fn usable(&self, name: &str) -> bool {
         let node = self.facts.node_by_name(name);
         node.map(|node| &self.facts.nodes[node])
@@ -106,7 +107,7 @@ impl<'c> Case<'c> {
             })
     }
 
-    /// The id of the outermost resource of one.
+    /// Returns the id of a resource's top-level resource.
     pub(super) fn top_named(&self, rsc: RscIdx) -> Option<String> {
         let root = self.facts.root_of(rsc);
         let id = self.facts.rscs[root].id.to_string();
@@ -120,7 +121,7 @@ impl<'c> Case<'c> {
     }
 }
 
-/// The resource of `* Move r-1 ( n1 -> n2 )`.
+/// Extracts the resource from a line like `* Move r-1 ( n1 -> n2 )`.
 pub(super) fn of_summary(line: &str) -> Option<&str> {
     let mut words = line.split(' ').skip(1);
     (words.next() != Some("Fence"))

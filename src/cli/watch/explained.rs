@@ -1,8 +1,9 @@
-//! Where series 3.0 differs from 2.1 by the rules, so that an older program may be asked.
+//! Attributes differences to known changes between Pacemaker 2.1 and 3.0, so that results can be
+//! compared with the older version.
 //!
-//! Each explanation says which resources it touches in this case. What is said about these, and about all that is linked to
-//! them by constraints, is left out on both sides; the rest must be the same. Some differences are single rows of the
-//! graph that change nothing else; these are taken out one by one (`rows.rs`).
+//! Each explanation identifies the resources that it affects in a case. These, and everything
+//! linked to them by constraints, are excluded on both sides; the rest must match. Some differences
+//! are single graph rows with no other effect; these are removed individually (`rows.rs`).
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,8 @@ use super::reasons::{EXPLAINED, Explained};
 use super::rows::{join, of_action, split, without_probes};
 
 impl Case<'_> {
-    /// The explanations that are enough; nothing when even all of them are not.
+    /// Returns the explanation that accounts for all differences; `None` if even all of them
+    /// together do not.
     #[must_use]
     pub fn explained(mut self) -> Option<String> {
         let none = Tops::new();
@@ -35,7 +37,7 @@ impl Case<'_> {
             .map(|one| (one, (one.touches)(&self)))
             .filter(|(_, tops)| !tops.is_empty())
             .collect();
-        // Those first that need no more to be left out.
+        // Prefer explanations that do not need tie-breaking differences.
         for ties in [false, true] {
             let single = at_work
                 .iter()
@@ -56,16 +58,17 @@ impl Case<'_> {
         None
     }
 
-    /// Whether the rest is the same. With `ties`, a resource also counts as touched when both sides give its nodes the same
-    /// scores and take another one of the best: then the number of resources on each node decided, and that depends on
-    /// all that was placed before. (rules/placement §4.2)
+    /// Whether the results match apart from `touched`. With `ties`, a resource is also excluded if
+    /// both sides have the same scores for it but pick different best nodes: the tie is broken by
+    /// the number of resources per node, which depends on all earlier placements.
+    /// (rules/placement §4.2)
     fn same_but_for(&self, touched: &Tops, ties: bool) -> bool {
         let mut touched = self.linked(touched);
         loop {
             let rest = |answer: &Answer| Answer {
                 summary: self.lines(&answer.summary, &touched, of_summary),
                 scores: self.lines(&answer.scores, &touched, |line| line.split(' ').next()),
-                // More waiting for probes may come on top.
+                // Additional dependencies on probes may occur as well.
                 graph: without_probes(&self.graph(&answer.graph, &touched)),
             };
             let (theirs, ours) = (rest(&self.theirs), rest(&self.ours));
@@ -75,7 +78,7 @@ impl Case<'_> {
             if !ties {
                 return false;
             }
-            // What is placed with it has other scores then; its own must be the same.
+            // Colocated resources then have different scores; the resource's own must match.
             let weighed = |rsc: &str| {
                 let [there, here] = [&theirs, &ours].map(|answer| scores_of(rsc, &answer.scores));
                 theirs.scores == ours.scores || (!here.is_empty() && there == here)
@@ -96,7 +99,8 @@ impl Case<'_> {
         }
     }
 
-    /// Whether two nodes are the best for it among those that can run something. What instances think of nodes is not compared, so it is not looked at.
+    /// Whether several usable nodes tie for the best score. Scores of clone instances are not
+    /// compared, so they are not checked.
     fn has_equals(&self, rsc: &str, scores: &[String]) -> bool {
         let score = |rest: &str| {
             let (node, score) = rest.split_once(": ")?;
@@ -141,7 +145,7 @@ impl Case<'_> {
         };
         let rows = rows.iter().filter_map(|row| {
             let (action, inputs) = split(row)?;
-            // A node that leaves waits until nothing runs on it, or does not leave.
+            // A shutdown depends on all stops on its node, so skip it if any of them is affected.
             let leaves = action.starts_with("crm_event do_shutdown-");
             let stays = leaves && !inputs.iter().all(|input| untouched(input));
             (untouched(action) && !stays).then(|| {
@@ -152,7 +156,8 @@ impl Case<'_> {
         rows.collect()
     }
 
-    /// On a node that can't run anything 2.1 lets a rule with `or` say nothing. (rules/placement §7.4)
+    /// Drops the scores of `or` rules on unusable nodes, where 2.1 ignores such rules.
+    /// (rules/placement §7.4)
     fn without_rules_on_unusable_nodes(&self) -> (Vec<String>, Vec<String>) {
         let ruled = |one: &&Element| {
             one.is("rsc_location")
@@ -174,7 +179,7 @@ impl Case<'_> {
     }
 }
 
-/// What lines like `r-1 allocation score on n1: 5` say of a resource: `n1: 5`.
+/// Extracts `n1: 5` from a resource's lines like `r-1 allocation score on n1: 5`.
 fn scores_of<'a>(rsc: &str, lines: &'a [String]) -> Vec<&'a str> {
     let score = |line: &'a String| {
         line.strip_prefix(rsc)?

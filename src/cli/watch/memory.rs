@@ -1,27 +1,27 @@
-//! Differences that were named already, so that each is named once when it comes, and once when it goes. What is
-//! remembered is what differs now, and so it is bounded by the size of the CIB.
+//! Tracks reported differences, so that each is reported once when it appears and once when it is
+//! resolved. Only current differences are stored, so memory is bounded by the size of the CIB.
 
 use std::collections::BTreeMap;
 
 use super::answer::{Difference, names};
 
-/// What is different now.
+/// The current differences.
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
     known: BTreeMap<String, Difference>,
 }
 
-/// What changed.
+/// The changes since the last comparison.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct News {
-    /// Differences that were not there before, or were others.
+    /// New or changed differences.
     pub(crate) new: Vec<Difference>,
-    /// What was different, and is not any more.
+    /// Names whose differences are resolved.
     pub(crate) gone: Vec<String>,
 }
 
 impl Memory {
-    /// What differs now, against what differed before.
+    /// Stores the current differences and returns what changed.
     pub(crate) fn learn(&mut self, now: Vec<Difference>) -> News {
         let there = names(&now);
         let gone = self
@@ -35,7 +35,7 @@ impl Memory {
         News { new, gone }
     }
 
-    /// How many differences there are.
+    /// Returns the number of current differences.
     pub(crate) fn count(&self) -> usize {
         self.known.len()
     }
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_is_named_when_it_comes_and_when_it_goes() {
+    fn reports_difference_when_it_appears_and_resolves() {
         let mut memory = Memory::default();
         let first = memory.learn(vec![about("a", "1"), about("b", "1")]);
         assert_eq!((first.new.len(), first.gone.len()), (2, 0));

@@ -1,7 +1,8 @@
-//! Our decisions beside those of a Pacemaker: what differs, since when, and why.
-//! Enters: what both said about one CIB, or one CIB after the other.
-//! Leaves: differences by resource, named once when they come and once when they go; reasons by sections.
-//! May touch: nothing; pure.
+//! Compares Systole's decisions with Pacemaker's: what differs, since when, and why.
+//! Inputs: both schedulers' results for one CIB, or a sequence of CIBs.
+//! Outputs: differences per resource, reported when they appear and when they are resolved; reasons
+//! with rule sections.
+//! Side effects: none; pure.
 
 mod answer;
 mod case;

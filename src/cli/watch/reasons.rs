@@ -1,5 +1,5 @@
-//! The table of what series 3.0 decides otherwise than 2.1 by the rules, and which resources of a case each of it
-//! touches.
+//! The known scheduling changes between Pacemaker 2.1 and 3.0, and the resources that each affects
+//! in a case.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,15 +7,15 @@ use super::case::{Case, Tops, of_summary};
 use crate::policy::{NodeIdx, RscIdx};
 use crate::xml::Element;
 
-/// A way in which series 3.0 differs from 2.1 by the rules.
+/// A known scheduling change between Pacemaker 2.1 and 3.0.
 pub(super) struct Explained {
     pub(super) what: &'static str,
     pub(super) spec: &'static str,
-    /// Where it can be at work here.
+    /// Returns the resources that it may affect in a case.
     pub(super) touches: fn(&Case<'_>) -> Tops,
 }
 
-/// All of them; an explanation counts only where it touches something.
+/// All known changes. One applies only if it affects some resource.
 pub(super) const EXPLAINED: [Explained; 13] = [
     Explained {
         what: "preferences are merged otherwise for negative scores, along chains, in groups and clones",
@@ -84,8 +84,8 @@ pub(super) const EXPLAINED: [Explained; 13] = [
     },
 ];
 
-/// Colocations that are not alone, or are not between two primitives outside of groups and clones, or repel. One that is
-/// left must be the same.
+/// Returns the resources in colocations that are negative, share a resource with another one, or
+/// involve anything but two top-level primitives. All other colocations must give the same result.
 fn colocated(case: &Case<'_>) -> Tops {
     let simple = |id: &str| {
         let rsc = case.facts.rsc_by_id(id).map(|rsc| &case.facts.rscs[rsc]);
@@ -107,7 +107,7 @@ fn colocated(case: &Case<'_>) -> Tops {
         .collect()
 }
 
-/// Groups in which we say that something can't be done.
+/// Returns the groups in which our summary reports a blocked or unrunnable action.
 fn held_groups(case: &Case<'_>) -> Tops {
     let words = ["blocked", "unrunnable", "unmigrateable"];
     let held = case
@@ -125,7 +125,7 @@ fn held_groups(case: &Case<'_>) -> Tops {
     tops.filter(has_group).map(str::to_owned).collect()
 }
 
-/// Clones without an active instance, when a node is joining: there, nothing can be asked yet.
+/// Returns the clones with an inactive instance while a node is joining and cannot be probed yet.
 fn clones_that_wait_for_probes(case: &Case<'_>) -> Tops {
     let joining = case
         .facts
@@ -141,7 +141,7 @@ fn clones_that_wait_for_probes(case: &Case<'_>) -> Tops {
     clones.filter_map(|rsc| case.top_named(rsc)).collect()
 }
 
-/// What is being looked for somewhere.
+/// Returns the resources with a pending probe.
 fn probed_now(case: &Case<'_>) -> Tops {
     let under_way = |row: &Element| {
         row.get("operation") == Some("monitor")
@@ -156,7 +156,8 @@ fn probed_now(case: &Case<'_>) -> Tops {
         .collect()
 }
 
-/// What runs without being managed: it may be failed, or run too often, and then 2.1 wants it started.
+/// Returns the active unmanaged resources. If they are failed or multiply active, 2.1 schedules a
+/// start.
 fn unmanaged_and_running(case: &Case<'_>) -> Tops {
     let rscs = &case.facts.rscs;
     let left = |rsc: &RscIdx| !rscs[*rsc].flags.managed && !rscs[*rsc].active.is_empty();
@@ -175,7 +176,8 @@ fn serialized_twice(case: &Case<'_>) -> Tops {
     twice.flat_map(|one| case.named_in(one)).collect()
 }
 
-/// What was found promoted, or failed so or in a recurring monitor, and forgets failures in time.
+/// Returns the resources that were found promoted, failed as promoted or failed a recurring
+/// monitor, if a failure-timeout is configured.
 fn expired(case: &Case<'_>) -> Tops {
     if !case
         .cib
@@ -198,7 +200,8 @@ fn expired(case: &Case<'_>) -> Tops {
         .collect()
 }
 
-/// Clones of which an instance goes elsewhere there, and not here; when none may run, it shows in which one probes a node.
+/// Returns the clones of which Pacemaker moves an instance and Systole does not. If no instance can
+/// run, this shows only in which instance probes a node.
 fn stays(case: &Case<'_>) -> Tops {
     let clones: Tops = case
         .clones()
@@ -237,7 +240,7 @@ fn unmanaged_on_lost_nodes(case: &Case<'_>) -> Tops {
     all.filter_map(|rsc| case.top_named(rsc)).collect()
 }
 
-/// Clones of more instances than they should have, which run and are not managed.
+/// Returns the clones with surplus instances that are active and unmanaged.
 fn unmanaged_and_too_many(case: &Case<'_>) -> Tops {
     let there = |rsc: &RscIdx| {
         let it = &case.facts.rscs[*rsc];
@@ -248,7 +251,7 @@ fn unmanaged_and_too_many(case: &Case<'_>) -> Tops {
     all.filter_map(|rsc| case.top_named(rsc)).collect()
 }
 
-/// Clones that want several instances on a node, and say nothing of globally-unique.
+/// Returns the clones that allow several instances per node and do not set globally-unique.
 fn several_to_a_node(case: &Case<'_>) -> Tops {
     let says = |one: &Element, name: &str, is: fn(&str) -> bool| {
         let mut pairs = one.descendants().filter(|pair| pair.is("nvpair"));
@@ -267,7 +270,8 @@ fn several_to_a_node(case: &Case<'_>) -> Tops {
         .collect()
 }
 
-/// What a node counts the failures of in two blocks that don't say the same: 2.1 takes the first of them.
+/// Returns the resources whose failure attributes differ between two sets of one node; 2.1 uses the
+/// first set.
 fn counted_twice(case: &Case<'_>) -> Tops {
     let failures = |name: &str| {
         let kinds = ["fail-count-", "last-failure-"];
@@ -293,7 +297,8 @@ fn counted_twice(case: &Case<'_>) -> Tops {
     tops.map(str::to_owned).collect()
 }
 
-/// Resources with fail counts of operations in a CIB whose feature set is so old that 2.1 does not read these.
+/// Returns the resources with per-operation fail counts, if the CIB's feature set is too old for
+/// 2.1 to read them.
 fn counted_by_operation(case: &Case<'_>) -> Tops {
     let set = case.cib.get("crm_feature_set").unwrap_or_default();
     let numbers: Vec<u32> = set.split('.').map_while(|it| it.parse().ok()).collect();

@@ -1,20 +1,23 @@
-//! Rows of the graph that only one of the series 2.1 and 3.0 has, and that change nothing else.
+//! Removes graph rows that exist in only one of Pacemaker 2.1 and 3.0 and have no other effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::xml::Element;
 
-/// Rows and inputs that only one series has, and that nothing else depends on:
+/// Removes the rows and inputs that only one version has and that nothing else depends on:
 ///
-/// - a member's stop before the start of the one in front of it, and edges within ordered clones (rules/actions §9.2 rule 7, §20);
-/// - the start of a group or clone that nothing waits for, since nothing of it starts, and its announcement
-///   (rules/actions §9.3, §9.7, §16.1);
-/// - instances of one clone in front of those of another, where an order of kind Serialize is between the two, which then
-///   wait for each other as a whole (rules/actions §1.4, §14.8);
-/// - what waits, however indirectly, for something that is not done, and so is never begun (our own rule, rules/actions §17.2);
-/// - a lost node's failures that 2.1 waits to be cleared and nobody clears (our own rule, rules/actions §17.2);
-/// - the cancellation of a member's monitor that its stop ends anyway: without a place from a tentative assignment, its
-///   actions are left as they are (rules/placement §13.4 step 4d, §11.4).
+/// - a member's stop before the start of the preceding member, and edges within ordered clones
+///   (rules/actions §9.2 rule 7, §20);
+/// - the start of a group or clone that nothing waits for because none of its members starts, and
+///   its notification (rules/actions §9.3, §9.7, §16.1);
+/// - edges between the instances of two clones with a Serialize ordering, which already wait for
+///   each other as a whole (rules/actions §1.4, §14.8);
+/// - actions that depend, even indirectly, on an action that is not scheduled, and so never start
+///   (our own rule, rules/actions §17.2);
+/// - 2.1's dependency on clearing a lost node's failures, which is never scheduled (our own rule,
+///   rules/actions §17.2);
+/// - the cancellation of a member's monitor that its stop ends anyway: if a tentative assignment
+///   gives it no node, its actions are left unchanged (rules/placement §13.4 step 4d, §11.4).
 pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
     let rows = begun(rows);
     let mut behind: BTreeMap<&str, &str> = BTreeMap::new();
@@ -82,7 +85,8 @@ pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
     rows.into_iter().filter_map(change).collect()
 }
 
-/// Rows that are begun some day: all that they wait for is done. That something is cleared nobody waits for.
+/// Keeps the rows that can eventually start because all their inputs are scheduled. Inputs that
+/// clear failures are never waited for.
 fn begun(mut rows: Vec<String>) -> Vec<String> {
     loop {
         let before = rows.len();
@@ -103,7 +107,7 @@ fn clears(action: &str) -> bool {
     action.contains("_clear_failcount_0 ")
 }
 
-/// First and then of orders of kind Serialize, in sets too.
+/// Returns the (first, then) pairs of Serialize orderings, including those in sets.
 fn serialized_clones(cib: &Element) -> Vec<[&str; 2]> {
     let orders = cib.descendants().filter(|e| e.is("rsc_order"));
     let serial = orders.filter(|order| order.get("kind") == Some("Serialize"));
@@ -125,7 +129,7 @@ fn serialized_clones(cib: &Element) -> Vec<[&str; 2]> {
     pairs
 }
 
-/// What is waited for that clears failures, and is in no row itself.
+/// Returns the inputs that clear failures but have no row of their own.
 fn never_cleared(rows: &[String]) -> BTreeSet<String> {
     let done: BTreeSet<&str> = rows.iter().filter_map(|row| Some(split(row)?.0)).collect();
     let inputs = rows.iter().filter_map(|row| split(row));
@@ -136,7 +140,8 @@ fn never_cleared(rows: &[String]) -> BTreeSet<String> {
         .collect()
 }
 
-/// Pseudo-events `start` that no action waits for, however indirectly, and what announces these and nobody hears.
+/// Returns the `start` pseudo-events that no action waits for, even indirectly, and their unused
+/// notifications.
 fn idle_starts(rows: &[String]) -> BTreeSet<String> {
     let mut idle: BTreeSet<String> = BTreeSet::new();
     loop {
@@ -173,14 +178,14 @@ fn idle_starts(rows: &[String]) -> BTreeSet<String> {
     }
 }
 
-/// The resource without its number, and the task.
+/// Returns an action's resource (without instance number) and task.
 fn parts(identity: &str) -> Option<(&str, &str)> {
     let key = identity.split_whitespace().nth(1)?.strip_suffix("_0")?;
     let (rsc, task) = key.rsplit_once('_')?;
     Some((rsc.split(':').next().unwrap_or(rsc), task))
 }
 
-/// The resource of `rsc_op r-1_start_0 start on n1 via -`.
+/// Extracts the resource from `rsc_op r-1_start_0 start on n1 via -`.
 pub(super) fn of_action(action: &str) -> Option<&str> {
     let key = action.split(' ').nth(1)?;
     let told = ["_pre_notify", "_post_notify", "_confirmed-"];
@@ -196,7 +201,7 @@ pub(super) fn of_action(action: &str) -> Option<&str> {
     }
 }
 
-/// An action, and what it waits for.
+/// Splits a row into the action and its inputs.
 pub(super) fn split(row: &str) -> Option<(&str, Vec<&str>)> {
     let (action, inputs) = row.split_once(" <- [")?;
     let inputs = inputs
@@ -210,7 +215,7 @@ pub(super) fn join(action: &str, inputs: &[&str]) -> String {
     format!("{action} <- [{}]", inputs.join("; "))
 }
 
-/// The rows, without probes among what they wait for.
+/// Removes probes from the inputs of all rows.
 pub(super) fn without_probes(rows: &[String]) -> Vec<String> {
     let bare = |row: &String| {
         let (action, mut inputs) = split(row)?;
@@ -233,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn the_resource_of_an_action_stands_in_its_key() {
+    fn extracts_resource_from_action_key() {
         for key in ["db_start_0", "db_migrate_to_0", "db_clear_failcount_0"] {
             let row = format!("crm_event {key} x on n1 via -");
             assert_eq!(of_action(&row), Some("db"), "{row}");
@@ -241,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_that_nothing_waits_for_goes_with_its_announcement() {
+    fn removes_unused_start_with_its_notifications() {
         let pre = "pseudo_event c_pre_notify_start_0 notify on - via -";
         let told = "pseudo_event c_confirmed-pre_notify_start_0 notified on - via -";
         let start = "pseudo_event c_start_0 start on - via -";
@@ -258,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_for_what_is_not_done_is_not_begun() {
+    fn removes_actions_with_unscheduled_inputs() {
         let start = "rsc_op a_start_0 start on n1 via -";
         let stop = "rsc_op b_stop_0 stop on n1 via -";
         let rows = [
@@ -274,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn instances_of_clones_in_series_need_not_wait_for_each_other() {
+    fn removes_edges_between_serialized_clone_instances() {
         let cib = |kind| {
             format!(
                 r#"<cib><clone id="a"><group id="g"/></clone><clone id="b"><primitive id="r"/></clone>

@@ -1,10 +1,11 @@
-//! Without somebody to ask, what the other cluster did next is its answer. Each new CIB shows what came to run and what
-//! ceased to; whatever our decision about the one before would not have done is a difference, as long as it lasts.
+//! Compares with the cluster's observed behaviour when no `crm_simulate` is available. Each new CIB
+//! shows what started and stopped; any change that our decision on the previous CIB did not include
+//! is a difference for as long as it lasts.
 //!
 //! ```text
 //! CIB 1: vip on n1, n1 in standby     we would move it to n2
-//! CIB 2: vip nowhere                  on the way, as we would have done
-//! CIB 3: vip on n3                    not ours: named; until vip leaves n3, or we would have it there, too
+//! CIB 2: vip nowhere                  in transit, consistent with our decision
+//! CIB 3: vip on n3                    reported until vip leaves n3, or we would also place it there
 //! ```
 
 use std::collections::BTreeMap;
@@ -13,7 +14,7 @@ use crate::{cli::analysis::forecast::Standing, terms::Role};
 
 use super::answer::Difference;
 
-/// What was seen last, and what differs since.
+/// The last observed placement and the current differences.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
     before: Option<(Standing, Standing)>,
@@ -21,7 +22,7 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    /// Where everything is now, and where we would have it.
+    /// Compares the actual placement (`now`) with ours (`wanted`). Returns the current differences.
     pub(crate) fn next(&mut self, now: Standing, wanted: Standing) -> Vec<Difference> {
         if let Some((before, ours)) = self.before.take() {
             for (rsc, nodes) in &now {
@@ -40,14 +41,15 @@ impl Seen {
             for (rsc, nodes) in &before {
                 for (node, role) in nodes {
                     let stays = at(&ours, rsc, node) == Some(*role);
-                    // What we would have moved comes to a stop on its way; what we would have left alone does not.
+                    // A stop is expected for a resource that we would move, but not for one that we
+                    // would leave in place.
                     if stays && at(&now, rsc, node).is_none() {
                         self.name(rsc, node, format!("{} on {node}", word(None)), Some(*role));
                     }
                 }
             }
         }
-        // It is over when it is as we would have it now.
+        // A difference is resolved once the actual state matches our current decision.
         self.differ
             .retain(|(rsc, node), _| at(&now, rsc, node) != at(&wanted, rsc, node));
         self.before = Some((now, wanted));
@@ -98,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_done_otherwise_is_named_while_it_lasts() {
+    fn reports_different_placement_while_it_lasts() {
         let mut seen = Seen::default();
         let on = |node| standing(&[("vip", node)]);
         let nowhere = || standing(&[]);
@@ -119,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_done_as_we_would_is_no_difference() {
+    fn matching_placement_is_not_a_difference() {
         let mut seen = Seen::default();
         let on = |node| standing(&[("vip", node)]);
         for (now, wanted) in [("n1", "n2"), ("n2", "n2"), ("n2", "n2")] {
@@ -128,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_we_would_leave_alone_and_stops_is_named() {
+    fn reports_unexpected_stop() {
         let mut seen = Seen::default();
         let on = standing(&[("vip", "n1")]);
         assert!(seen.next(on.clone(), on.clone()).is_empty());

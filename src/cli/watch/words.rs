@@ -1,10 +1,11 @@
-//! Cluster options by the names that series 2.1 knows. It takes others for absent, and then answers another question.
+//! Renames cluster options for Pacemaker 2.1, which treats newer names as unset and would then
+//! schedule a different configuration.
 //! // rules/input §33
 
 use crate::cib::config::options::OPTIONS;
 use crate::xml::Element;
 
-/// The CIB with older names for options that have one; nothing if there is no such option in it.
+/// Returns the CIB with options renamed to their legacy names; `None` if no option has one.
 #[must_use]
 pub fn in_older_words(cib: &Element) -> Option<Element> {
     let mut new = cib.clone();
@@ -30,7 +31,7 @@ mod tests {
     use crate::xml::{Limits, parse};
 
     #[test]
-    fn only_options_with_an_older_name_get_it() {
+    fn renames_only_options_with_legacy_names() {
         let cib = |name: &str| {
             let text = format!(
                 "<cib><configuration><crm_config><cluster_property_set id='o'><nvpair id='1' name='{name}' value='x'/>\

@@ -1,4 +1,5 @@
-//! Which instances of several hosts are one: the same addresses, now here, now there.
+//! Matches the VRRP instances of different hosts that form one virtual router, sharing the same
+//! floating addresses.
 //!
 //! ```text
 //! lb1: VI_1 VI_2          Router VI_1 [lb1 VI_1, lb2 VI_A]
@@ -10,22 +11,22 @@ use std::net::IpAddr;
 
 use super::model::{Host, Instance, SyncGroup};
 
-/// An instance with what each host says of it.
+/// A virtual router with its instance definition on each host.
 #[derive(Debug)]
 pub(super) struct Router<'m> {
     pub(super) sides: Vec<(&'m Host, &'m Instance)>,
 }
 
-/// Routers that are always on one host.
+/// A sync group: routers that always run on the same host.
 #[derive(Debug)]
 pub(super) struct Together<'m> {
-    /// Their places in the list of routers.
+    /// Indexes into the list of routers.
     pub(super) members: Vec<usize>,
     pub(super) sides: Vec<(&'m Host, &'m SyncGroup)>,
 }
 
 impl<'m> Router<'m> {
-    /// What the first host says that has it.
+    /// Returns the definition from the first host that has one.
     pub(super) fn first(&self) -> &'m Instance {
         self.sides[0].1
     }
@@ -36,12 +37,12 @@ impl<'m> Router<'m> {
     }
 }
 
-/// The instances of all hosts.
+/// Merges the instances of all hosts into routers.
 pub(super) fn routers(hosts: &[Host]) -> Vec<Router<'_>> {
     let mut routers: Vec<Router<'_>> = Vec::new();
     for host in hosts {
         let mut rest: Vec<&Instance> = host.instances.iter().collect();
-        // A name that fits decides, wherever it stands; only then what is left is compared by other marks.
+        // Match by name first, regardless of position; then match the rest by router id.
         for same in [by_name, by_mark] {
             rest.retain(|instance| {
                 let fits = |router: &&mut Router<'_>| {
@@ -64,14 +65,16 @@ pub(super) fn routers(hosts: &[Host]) -> Vec<Router<'_>> {
     routers
 }
 
-/// The same name, unless all else says that it is another one: some pairs call the first of each host VI_1.
+/// Matches by name, unless router id and addresses both differ: some pairs name the first instance
+/// on each host VI_1.
 fn by_name(a: &Instance, b: &Instance) -> bool {
     let other_id = a.router_id.is_some() && b.router_id.is_some() && a.router_id != b.router_id;
     let both = !a.addresses.is_empty() && !b.addresses.is_empty();
     a.name == b.name && !(other_id && both && !share(a, b))
 }
 
-/// The same router id. IPv4 and IPv6 count on their own, and so does each network, known by its interface or an address.
+/// Matches by router id. Ids are separate for IPv4 and IPv6, and for each network, identified by
+/// interface or address.
 fn by_mark(a: &Instance, b: &Instance) -> bool {
     a.router_id.is_some()
         && a.router_id == b.router_id
@@ -89,7 +92,7 @@ fn share(a: &Instance, b: &Instance) -> bool {
     !of(a).is_disjoint(&of(b))
 }
 
-/// The sync groups of all hosts: the same name, or a member in common.
+/// Merges the sync groups of all hosts that have the same name or a common member.
 pub(super) fn groups<'m>(hosts: &'m [Host], routers: &[Router<'m>]) -> Vec<Together<'m>> {
     let mut found: Vec<Together<'m>> = Vec::new();
     for host in hosts {

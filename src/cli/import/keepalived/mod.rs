@@ -1,11 +1,11 @@
-//! `keepalived.conf`: who has which addresses, decided by priorities. Each host has a file of its own; together they are
-//! one configuration.
-//! Enters: files, each for a node or with lines `@host` for several.
-//! Leaves: statements of the crm shell's language in a `Draft`, notes on every line.
-//! May touch: nothing; pure.
+//! Imports `keepalived.conf`, where priorities decide which host holds which addresses. The files
+//! of all hosts together form one configuration.
+//! Inputs: files, each for one node, or with `@host` lines for several.
+//! Outputs: crm shell statements in a `Draft`, and a note for every line.
+//! Side effects: none; pure.
 //!
 //! ```text
-//! text -> tree (lines, blocks, @host, $NAME, include) -> a model for each host -> merge: what is the same -> statements
+//! text -> tree (lines, blocks, @host, $NAME, include) -> model per host -> merge matching instances -> statements
 //! ```
 
 mod merge;
@@ -18,7 +18,7 @@ use super::note::{Broken, Place};
 use super::{Source, Surroundings};
 use crate::blocks;
 
-/// All files of this kind.
+/// Imports all keepalived files.
 pub(super) fn read(
     sources: &[&Source],
     around: &Surroundings<'_>,
@@ -68,14 +68,14 @@ pub(super) fn read(
     write::write(&hosts, around.alerts, draft)
 }
 
-/// A node that a file speaks for, and how that is known.
+/// A node that a file applies to, and how that was determined.
 struct Host {
     name: String,
     line: u32,
     what: &'static str,
 }
 
-/// Names in samples, which are no names of hosts.
+/// Router ids from sample configurations, which are not host names.
 const SAMPLES: &[&str] = &[
     "LVS_DEVEL",
     "LVS_MAIN",

@@ -1,4 +1,4 @@
-//! What keepalived would do on one host, as its file says.
+//! Model of one host's keepalived configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -6,16 +6,16 @@ use std::net::IpAddr;
 use crate::blocks::Item;
 use crate::cli::import::note::Place;
 
-/// Parameters of an agent, by their names.
+/// Agent parameters by name.
 pub(super) type Named = BTreeMap<&'static str, String>;
 
-/// What the file of one host says.
+/// The configuration of one host.
 #[derive(Debug, Default)]
 pub(super) struct Host {
     pub(super) name: String,
-    /// VRRP is spoken, since another machine still runs keepalived.
+    /// Whether VRRP is used because another host still runs keepalived.
     pub(super) is_mixed: bool,
-    /// It is the machine where this is done.
+    /// Whether this is the host running the import.
     pub(super) is_here: bool,
     pub(super) globals: Globals,
     pub(super) instances: Vec<Instance>,
@@ -25,7 +25,8 @@ pub(super) struct Host {
 }
 
 impl Host {
-    /// How something is looked at. A file is known by its name, whatever its number is multiplied by.
+    /// Finds the definition of a check. A tracked file is matched by name, regardless of its
+    /// factor.
     pub(super) fn script(&self, test: &Test) -> Option<&Script> {
         self.scripts.iter().find(|script| script.test.is(test))
     }
@@ -35,32 +36,32 @@ impl Host {
 #[derive(Debug, Default)]
 pub(super) struct Globals {
     pub(super) mails: Vec<(Place, String)>,
-    /// Parameters of the agent that mails: sender, server, and how it greets.
+    /// Mail agent parameters: sender, server and HELO name.
     pub(super) mail: BTreeMap<&'static str, (Place, String)>,
-    /// The interface of instances that name none.
+    /// The default interface for instances.
     pub(super) nic: Option<String>,
     /// The network namespace of the addresses.
     pub(super) namespace: Option<String>,
     pub(super) announcing: Announcing,
-    /// What speakers say unless their instance says something else.
+    /// Default parameters for VRRP speakers; instances can override them.
     pub(super) spoken: Named,
-    /// As whom programs run that name nobody.
+    /// The default user for scripts.
     pub(super) user: Option<String>,
-    /// Where each change is written.
+    /// The FIFO that receives all state changes.
     pub(super) fifo: Option<(Place, String)>,
-    /// The program that reads it.
+    /// The script that reads `fifo`.
     pub(super) fifo_reader: Option<(Place, String)>,
-    /// What holds for all virtual servers.
+    /// Parameters common to all virtual servers.
     pub(super) balancing: Named,
-    /// The instance whose state says whether connections are told to others.
+    /// The instance whose state determines whether IPVS connections are synced to peers.
     pub(super) sync_instance: Option<String>,
-    /// Where changes of virtual servers alone are written.
+    /// The FIFO that receives only virtual server changes.
     pub(super) server_fifo: Option<String>,
-    /// The program that reads it.
+    /// The script that reads `server_fifo`.
     pub(super) server_fifo_reader: Option<(Place, String)>,
 }
 
-/// How addresses are made known; what is not said is as the agent does it.
+/// Gratuitous ARP settings; unset values use the agent's defaults.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Announcing {
     pub(super) again_s: Option<u32>,
@@ -78,17 +79,17 @@ pub(super) struct Instance {
     pub(super) addresses: Vec<Address>,
     pub(super) paths: Vec<Path>,
     pub(super) priority: (Place, i32),
-    /// Where its state is said, and whether that is MASTER.
+    /// Location of the `state` line, and whether it is MASTER.
     pub(super) state: Option<(Place, bool)>,
-    /// Where it says that it does not preempt.
+    /// Location of the `nopreempt` line.
     pub(super) nopreempt: Option<Place>,
-    /// How long it lets a lower priority go on.
+    /// Delay before preempting a lower-priority master.
     pub(super) delay_s: Option<(Place, f64)>,
     pub(super) dont_track_primary: bool,
     pub(super) tracks: Vec<Track>,
     pub(super) notify: Notify,
     pub(super) announcing: Announcing,
-    /// What its speaker says.
+    /// Parameters for its VRRP speaker.
     pub(super) spoken: Named,
 }
 
@@ -103,14 +104,14 @@ pub(super) struct Address {
     pub(super) broadcast: Option<String>,
     pub(super) noprefixroute: bool,
     pub(super) nodad: bool,
-    /// Nobody minds when it is taken away.
+    /// Whether removal of the address is ignored.
     pub(super) no_track: bool,
     pub(super) preferred_lft: Option<String>,
-    /// It is in no advert.
+    /// Whether the address is excluded from adverts.
     pub(super) is_excluded: bool,
 }
 
-/// One line of `virtual_routes` or `virtual_rules`, in the words of `ip`.
+/// One line of `virtual_routes` or `virtual_rules`, in `ip` syntax.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Path {
     pub(super) at: Place,
@@ -119,21 +120,22 @@ pub(super) struct Path {
     pub(super) words: String,
 }
 
-/// What is looked at.
+/// A tracked health check.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Test {
-    /// A program says good or bad.
+    /// A script that succeeds or fails.
     Script(String),
-    /// A process is there.
+    /// A process that must be running.
     Process(String),
-    /// The number in a file, and by what it is multiplied; with 0 any number but 0 is bad.
+    /// A file containing a number, and the factor applied to it; with factor 0, any non-zero number
+    /// is a failure.
     File(String, i32),
-    /// An interface is up.
+    /// An interface that must be up.
     Link(String),
 }
 
 impl Test {
-    /// Whether both look at the same thing.
+    /// Whether both check the same object.
     pub(super) fn is(&self, other: &Test) -> bool {
         match (self, other) {
             (Test::File(name, _), Test::File(other, _)) => name == other,
@@ -141,7 +143,7 @@ impl Test {
         }
     }
 
-    /// Its name in the file.
+    /// Returns the name used in the configuration file.
     pub(super) fn name(&self) -> &str {
         match self {
             Test::Script(name) | Test::Process(name) | Test::File(name, _) | Test::Link(name) => {
@@ -150,7 +152,7 @@ impl Test {
         }
     }
 
-    /// The block that it comes from.
+    /// Returns the keyword of the defining block.
     pub(super) fn word(&self) -> &'static str {
         match self {
             Test::Script(_) => "vrrp_script",
@@ -161,7 +163,7 @@ impl Test {
     }
 }
 
-/// A line of `track_script` and its like.
+/// A line of `track_script` or a similar block.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Track {
     pub(super) at: Place,
@@ -190,7 +192,7 @@ pub(super) struct Run {
     pub(super) timeout: Option<String>,
     pub(super) rise: u32,
     pub(super) fall: u32,
-    /// What is said before the first answer, where that is not what the agent says itself.
+    /// The value before the first result, if it differs from the agent's default.
     pub(super) first: Option<String>,
     pub(super) user: Option<String>,
 }
@@ -209,14 +211,14 @@ impl Run {
     }
 }
 
-/// Programs that are told of changes.
+/// Notification scripts.
 #[derive(Debug, Default)]
 pub(super) struct Notify {
-    /// By the parameter of our alert agent.
+    /// Scripts keyed by alert agent parameter.
     pub(super) commands: BTreeMap<&'static str, Program>,
 }
 
-/// A program that is called.
+/// A notification script.
 #[derive(Debug, Clone)]
 pub(super) struct Program {
     pub(super) at: Place,
@@ -238,15 +240,15 @@ pub(super) struct SyncGroup {
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) at: Place,
-    /// What it is called here: made of its address, its mark, or its group's name.
+    /// The resource name, derived from its address, firewall mark or group name.
     pub(super) name: String,
-    /// `ADDRESS PORT` or `fwmark N`, each.
+    /// Each entry is `ADDRESS PORT` or `fwmark N`.
     pub(super) fronts: Vec<String>,
-    /// The addresses among them.
+    /// The IP addresses in `fronts`.
     pub(super) addresses: BTreeSet<IpAddr>,
-    /// What is in its block.
+    /// The content of its block.
     pub(super) config: Vec<Item>,
-    /// Mail is wanted when it changes.
+    /// Whether state changes are reported by mail.
     pub(super) mails: bool,
 }
 
@@ -275,12 +277,12 @@ impl Instance {
         self.state.as_ref().is_some_and(|(_, master)| *master)
     }
 
-    /// Whether it leaves a host of lower priority alone. keepalived clears the word where the state is MASTER.
+    /// Whether `nopreempt` is in effect. keepalived clears it if the state is MASTER.
     pub(super) fn stays_away(&self) -> bool {
         self.nopreempt.is_some() && !self.is_master()
     }
 
-    /// How long it leaves a host of lower priority alone. That, too, counts only where the state is not MASTER.
+    /// Returns the effective `preempt_delay`, which also applies only if the state is not MASTER.
     pub(super) fn waits_s(&self) -> Option<f64> {
         let (_, delay_s) = self.delay_s.as_ref()?;
         (!self.is_master() && self.nopreempt.is_none() && *delay_s > 0.0).then_some(*delay_s)

@@ -1,4 +1,4 @@
-//! The blocks of one host into its model, a word on every line.
+//! Reads one host's blocks into its model, adding a note for every line.
 
 mod address;
 mod common;
@@ -15,7 +15,7 @@ use super::model::{Announcing, Host};
 use crate::blocks::Item;
 pub(super) use server::text as server_text;
 
-/// What one host's file says.
+/// Reads the configuration of one host.
 pub(super) fn read(
     items: &[Item],
     name: &str,
@@ -27,7 +27,7 @@ pub(super) fn read(
         is_mixed,
         ..Host::default()
     };
-    // What others refer to comes first, wherever it stands.
+    // Read referenced definitions first, regardless of their position.
     let all = |word: &'static str| items.iter().filter(move |item| item.is(word));
     for item in all("global_defs") {
         global::read(block(item)?, &mut host, draft)?;
@@ -74,7 +74,7 @@ pub(super) fn read(
     Ok(host)
 }
 
-/// Blocks that were read, and those that become nothing.
+/// Adds notes for top-level blocks that produce no configuration; skips those already read.
 fn others(item: &Item, host: &Host, draft: &mut Draft) {
     let (at, text) = (&item.at, item.text());
     match first(item) {
@@ -114,10 +114,10 @@ fn others(item: &Item, host: &Host, draft: &mut Draft) {
     }
 }
 
-/// Why words about processes, files and buffers are left out.
+/// The reason for omitting keywords about keepalived's processes, files and buffers.
 const ABOUT_KEEPALIVED: &str = "it is about the program keepalived itself";
 
-/// The word that a line begins with.
+/// Returns the keyword of a line.
 fn first(item: &Item) -> &str {
     item.words.first().map_or("", String::as_str)
 }
@@ -144,7 +144,7 @@ fn name(item: &Item) -> Result<&str, Broken> {
     })
 }
 
-/// The value behind the first word.
+/// Returns the value after the keyword.
 fn value(item: &Item) -> Result<&str, Broken> {
     item.words.get(1).map(String::as_str).ok_or_else(|| {
         Broken::at(&item.at, format!("{} has no value", item.text()))
@@ -152,13 +152,14 @@ fn value(item: &Item) -> Result<&str, Broken> {
     })
 }
 
-/// Whether a word that can be switched off is on: it is where it stands alone.
+/// Whether a boolean keyword is on. Without a value, it is.
 fn is_on(item: &Item) -> bool {
     let word = item.words.get(1).map(|word| word.to_ascii_lowercase());
     !matches!(word.as_deref(), Some("off" | "false" | "no" | "0"))
 }
 
-/// The number behind the first word. keepalived names a bad one and goes on without it, and so must who reads its files.
+/// Parses the number after the keyword. Like keepalived, reports an invalid one and continues
+/// without it.
 fn number(item: &Item, range: (i32, i32), draft: &mut Draft) -> Option<u32> {
     let text = item.words.get(1).map_or("", String::as_str);
     number_of(item, text, range, draft).map(i32::unsigned_abs)
@@ -177,7 +178,7 @@ fn number_of(item: &Item, text: &str, (from, to): (i32, i32), draft: &mut Draft)
     good
 }
 
-/// A length of time in seconds, perhaps with a fraction.
+/// Parses a duration in seconds, which may be fractional.
 fn seconds(item: &Item, draft: &mut Draft) -> Option<String> {
     let text = item.words.get(1).map_or("", String::as_str);
     let good = text
@@ -189,7 +190,7 @@ fn seconds(item: &Item, draft: &mut Draft) -> Option<String> {
     good.then(|| text.to_owned())
 }
 
-/// A line that keepalived warns of, and runs without.
+/// Reports a line that keepalived warns about and ignores.
 fn ignored(item: &Item, why: &str, draft: &mut Draft) {
     let text = format!("{why}; keepalived ignores it, too, and it is left out");
     draft.nothing(&item.at, item.text(), text);
@@ -197,7 +198,7 @@ fn ignored(item: &Item, why: &str, draft: &mut Draft) {
 
 const COUNT: (i32, i32) = (0, 1_000_000);
 
-/// How addresses are announced; whether the line was about that.
+/// Handles gratuitous ARP keywords. Returns whether the line was one.
 fn announced(item: &Item, from: &mut Announcing, draft: &mut Draft) -> bool {
     let word = first(item);
     let (to, new) = match word.strip_prefix("vrrp_").unwrap_or(word) {

@@ -73,7 +73,7 @@ virtual_server 192.0.2.100 80 {
 "#;
 
 #[test]
-fn one_file_for_two_hosts() {
+fn imports_one_file_for_two_hosts() {
     let read = imported(&[of(None, "k.conf", BOTH)]);
     let text = text(&read);
     for line in [
@@ -113,12 +113,12 @@ fn one_file_for_two_hosts() {
     assert_eq!(told(&read, "priority"), ["26 became", "27 became"]);
     assert_eq!(told(&read, "notify_master"), ["47 became"]);
     assert_eq!(told(&read, "smtp_server"), ["8 became"]);
-    // A thing is said once, however many hosts a file is for.
+    // Each line is reported once, however many hosts the file applies to.
     assert_eq!(told(&read, "interface"), ["24 became"]);
 }
 
 #[test]
-fn a_file_for_each_host() {
+fn merges_one_file_per_host() {
     let one = |id: &str, priority: u32, nic: &str, extra: &str| {
         format!(
             "global_defs {{\n router_id {id}\n}}\nvrrp_instance VI_{id} {{\n interface {nic}\n virtual_router_id 7\n \
@@ -147,7 +147,7 @@ fn a_file_for_each_host() {
 }
 
 #[test]
-fn instances_of_a_sync_group_are_one_group() {
+fn sync_group_becomes_one_group() {
     let conf = "vrrp_sync_group both {\n group {\n  in\n  out\n }\n notify /bin/told\n}\n\
                 vrrp_instance in {\n interface eth0\n virtual_router_id 1\n priority 150\n virtual_ipaddress {\n 10.0.0.1/8\n }\n}\n\
                 vrrp_instance out\n{\n interface eth1\n virtual_router_id 2\n priority 120\n virtual_ipaddress { 10.1.0.1/16 }\n notify_fault /bin/x\n}\n";
@@ -196,7 +196,7 @@ fn files_are_included() {
 }
 
 #[test]
-fn an_instance_without_addresses_has_a_place() {
+fn instance_without_addresses_becomes_dummy_resource() {
     let read = imported(&[of(
         Some("n"),
         "k.conf",
@@ -208,7 +208,7 @@ fn an_instance_without_addresses_has_a_place() {
 }
 
 #[test]
-fn weights_count_as_keepalived_counts_them() {
+fn weights_match_keepalived_semantics() {
     let score = |script: &str, track: &str| {
         let conf = format!(
             "vrrp_script s {{\n script /bin/true\n {script}\n}}\nvrrp_instance A {{\n track_script {{\n s {track}\n }}\n}}\n"
@@ -227,7 +227,7 @@ fn weights_count_as_keepalived_counts_them() {
 }
 
 #[test]
-fn what_is_broken_is_told_by_line() {
+fn errors_report_line_numbers() {
     for (text, says) in [
         (
             "vrrp_instance A {\n priority 300\n}\n",
@@ -257,9 +257,9 @@ fn what_is_broken_is_told_by_line() {
     assert!(told.contains("both a and this file"), "{told}");
 }
 
-/// What keepalived warns of, and runs without.
+/// Covers lines that keepalived warns about and ignores.
 #[test]
-fn what_keepalived_ignores_is_left_out() {
+fn omits_lines_that_keepalived_ignores() {
     let conf = "vrrp_script empty {\n interval 2\n}\nvrrp_script s {\n script /bin/true\n weight 999\n rise 0\n}\n\
                 vrrp_instance A {\n virtual_ipaddress {\n 10.0.0.300\n 10.0.0.3/33\n }\n track_script {\n nix\n empty\n s\n }\n}\n\
                 vrrp_sync_group G {\n group {\n gone\n A\n }\n}\nvrrp_sync_group H {\n group {\n gone\n }\n}\n";
@@ -289,7 +289,7 @@ fn what_keepalived_ignores_is_left_out() {
     }
 }
 
-/// Two hosts by one file: what `@a` says is for the first, `@b` for the second.
+/// Imports one file for two hosts: `@a` lines apply to the first, `@b` lines to the second.
 fn two(lines: &str) -> (String, crate::cli::import::Import) {
     let conf = format!(
         "vrrp_instance V {{\n@a priority 100\n@b priority 90\n virtual_ipaddress {{\n 10.0.0.1/8\n }}\n{lines}}}\n"
@@ -315,7 +315,7 @@ fn each_host_has_its_own_interface() {
 }
 
 #[test]
-fn a_check_counts_on_the_hosts_that_name_it() {
+fn check_applies_only_to_hosts_that_track_it() {
     let script = "vrrp_script s {\n@a script \"/bin/check a\"\n@b script \"/bin/check b\"\n@a weight 7\n@b weight 8\n}\n";
     let conf = |tracks: &str| {
         let conf = format!("{script}vrrp_instance V {{\n track_script {{\n{tracks} s\n }}\n}}\n");
@@ -340,7 +340,7 @@ fn a_check_counts_on_the_hosts_that_name_it() {
 }
 
 #[test]
-fn each_host_calls_its_own_programs() {
+fn each_host_has_its_own_notify_scripts() {
     let (text, _) = two("@a notify_master /bin/a\n@b notify_master /bin/b\n");
     assert!(text.contains("hosts=a on_master=\"/bin/a\""), "{text}");
     assert!(text.contains("hosts=b on_master=\"/bin/b\""), "{text}");
@@ -349,7 +349,7 @@ fn each_host_calls_its_own_programs() {
 }
 
 #[test]
-fn who_comes_back_takes_it_or_leaves_it() {
+fn preemption_maps_to_stickiness() {
     let stickiness = |lines: &str| {
         let (text, read) = two(lines);
         let at = text.find("resource-stickiness=").expect("it is said");
@@ -379,7 +379,7 @@ fn who_comes_back_takes_it_or_leaves_it() {
 }
 
 #[test]
-fn of_equal_priorities_the_master_begins() {
+fn master_state_breaks_priority_tie() {
     let conf = "vrrp_instance V {\n@a state BACKUP\n@b state MASTER\n virtual_ipaddress {\n 10.0.0.1\n }\n}\n";
     let read = imported(&[of(None, "k.conf", conf)]);
     let text_of = text(&read);
@@ -397,7 +397,7 @@ fn of_equal_priorities_the_master_begins() {
 }
 
 #[test]
-fn instances_are_the_same_by_name_and_then_by_router_id() {
+fn instances_match_by_name_then_router_id() {
     let one = |name: &str, id: u32, priority: u32, ip: &str| {
         format!(
             "vrrp_instance {name} {{\n interface eth0\n virtual_router_id {id}\n priority {priority}\n virtual_ipaddress {{\n {ip}\n }}\n}}\n"
@@ -408,7 +408,7 @@ fn instances_are_the_same_by_name_and_then_by_router_id() {
         let found = text.lines().filter(|line| line.starts_with("location"));
         found.map(str::to_owned).collect::<Vec<_>>()
     };
-    // IPv4 and IPv6 share an id, and the other file has them the other way round.
+    // IPv4 and IPv6 share a router id, and the other file lists them in reverse order.
     let a = one("V4", 51, 100, "10.0.0.1") + &one("V6", 51, 100, "fd00::1");
     let b = one("V6", 51, 150, "fd00::1") + &one("V4", 51, 90, "10.0.0.1");
     let all = [
@@ -420,7 +420,7 @@ fn instances_are_the_same_by_name_and_then_by_router_id() {
     assert_eq!(merged(a.clone(), b), all);
     let b = one("six", 51, 150, "fd00::1") + &one("four", 51, 90, "10.0.0.1");
     assert_eq!(merged(a, b), all);
-    // Each host calls its own one VI_1.
+    // Each host names its primary instance VI_1.
     let a = one("VI_1", 1, 150, "10.0.0.1") + &one("VI_2", 2, 100, "10.0.0.2");
     let b = one("VI_1", 2, 150, "10.0.0.2") + &one("VI_2", 1, 100, "10.0.0.1");
     let all = [
@@ -433,7 +433,7 @@ fn instances_are_the_same_by_name_and_then_by_router_id() {
 }
 
 #[test]
-fn an_address_never_comes_where_no_file_has_it() {
+fn address_is_banned_from_hosts_without_the_instance() {
     let a = "vrrp_instance V {\n virtual_ipaddress {\n 10.0.0.1\n }\n}\n";
     let text = text(&imported(&[
         of(Some("a"), "a", a),
@@ -458,13 +458,13 @@ fn comments_begin_anywhere_and_end_with_their_line() {
 }
 
 #[test]
-fn lines_may_end_as_on_old_macs() {
+fn accepts_cr_line_endings() {
     let conf = "vrrp_instance V {\r priority 150\r virtual_ipaddress {\r 10.0.0.1\r }\r}\r";
     assert!(text(&imported(&[of(Some("n"), "k.conf", conf)])).contains("V 150: n"));
 }
 
 #[test]
-fn an_include_that_finds_nothing_is_told() {
+fn reports_include_without_matches() {
     let nothing = |_: &str, _: &str| Ok(Vec::new());
     let around = Surroundings {
         include: &nothing,
@@ -476,7 +476,7 @@ fn an_include_that_finds_nothing_is_told() {
 }
 
 #[test]
-fn the_default_interface_is_that_of_instances_without_one() {
+fn default_interface_applies_to_instances_without_one() {
     let conf = "vrrp_instance V {\n virtual_ipaddress {\n 10.0.0.1\n }\n}\nglobal_defs {\n default_interface eth1\n}\n";
     let read = imported(&[of(Some("n"), "k.conf", conf)]);
     assert!(text(&read).contains("nic=eth1"));

@@ -1,11 +1,11 @@
-//! All hosts together as statements of the crm shell's language. What hosts say alike is written once, and the rest under a
-//! rule that names the host.
+//! Generates crm shell statements for all hosts. Settings common to all hosts are written once, and
+//! the rest under a rule that selects the host.
 //!
 //! ```text
 //! instance, sync group   a primitive, or a group of several; a location with the priority of each host
-//!                        beside a keepalived: one that speaks VRRP, and sets the addresses itself
-//! script, interface      a clone that keeps a node attribute; a location rule about it
-//! virtual server         a clone, ready before the address comes
+//!                        in mixed mode: a VRRP speaker, which sets the addresses itself
+//! script, interface      a clone that maintains a node attribute; a location rule on it
+//! virtual server         a clone, started before the address
 //! notify, mail           alerts
 //! ```
 
@@ -28,7 +28,7 @@ use super::merge::{self, Router, Together};
 use super::model::{Host, Instance, Notify, Track};
 use check::Checks;
 
-/// Write all of it.
+/// Generates all statements.
 pub(super) fn write(hosts: &[Host], alerts: &str, draft: &mut Draft) -> Result<(), Broken> {
     let routers = merge::routers(hosts);
     for router in &routers {
@@ -76,7 +76,7 @@ pub(super) fn write(hosts: &[Host], alerts: &str, draft: &mut Draft) -> Result<(
     Ok(())
 }
 
-/// Sync groups, and instances that are in none.
+/// Returns the sync groups and the instances that are not in one.
 fn targets<'m>(routers: &'m [Router<'m>], groups: &'m [Together<'m>]) -> Vec<Target<'m>> {
     let mut targets = Vec::new();
     for group in groups {
@@ -111,26 +111,26 @@ fn targets<'m>(routers: &'m [Router<'m>], groups: &'m [Together<'m>]) -> Vec<Tar
     targets
 }
 
-/// What moves as one.
+/// A unit of failover: a sync group or a single instance.
 struct Target<'m> {
     at: &'m Place,
     name: &'m str,
-    /// As notified programs are told.
+    /// The type passed to notification scripts.
     kind: &'static str,
-    /// What hosts say of it as a whole.
+    /// Each host's settings for the target as a whole.
     sides: Vec<(&'m Host, &'m [Track], &'m Notify)>,
     routers: Vec<&'m Router<'m>>,
 }
 
 impl<'m> Target<'m> {
-    /// All that hosts say of its instances.
+    /// Returns every host's definition of each instance.
     fn instances(&self) -> impl Iterator<Item = (&'m Host, &'m Instance)> {
         self.routers
             .iter()
             .flat_map(|router| router.sides.iter().copied())
     }
 
-    /// The hosts that may have it, in the order of their files.
+    /// Returns the hosts that can run it, in file order.
     fn hosts(&self) -> Vec<&'m str> {
         let mut names: Vec<&str> = Vec::new();
         for (host, _) in self.instances() {
@@ -150,7 +150,7 @@ fn plain(name: &str) -> String {
     name.chars().map(plain).collect()
 }
 
-/// The operations of what is looked at so often, if it is.
+/// Returns the start and stop operations, plus a monitor if there is an interval.
 fn operations(interval_s: Option<u32>) -> String {
     let usual = "op start interval=0 timeout=20s op stop interval=0 timeout=20s";
     match interval_s {
@@ -159,7 +159,7 @@ fn operations(interval_s: Option<u32>) -> String {
     }
 }
 
-/// A name that can be an id, and is not one yet.
+/// Derives a valid, unused id from a name.
 fn id(name: &str, draft: &Draft) -> String {
     let mut id = plain(name);
     if !is_id(&id) {
@@ -173,7 +173,8 @@ fn id(name: &str, draft: &Draft) -> String {
     numbered.into_iter().find(free).unwrap_or(id)
 }
 
-/// keepalived fences nobody; without devices our default would start nothing.
+/// Disables fencing if there is no fence device: keepalived does not fence, and with our default
+/// nothing would start.
 fn unfenced(at: &Place, hosts: &[Host], draft: &mut Draft) -> Result<(), Broken> {
     if draft.has_device() {
         return Ok(());

@@ -1,16 +1,16 @@
-//! The page for a browser: the same sections, with colours for what is well and what is not. (rules/simulation §16)
+//! HTML output: the same sections, colour-coded by state. (rules/simulation §16)
 
 use super::view::{Block, View};
 use crate::cli::show::{self, Entry, NodeWords};
 
-/// What the head of the page says.
+/// Settings for the HTML head.
 #[derive(Debug, Default)]
 pub(crate) struct Head {
     pub(crate) title: Option<String>,
     pub(crate) stylesheet: Option<String>,
-    /// A page in a file is loaded anew after so many seconds.
+    /// Auto-refresh interval of a page written to a file, in seconds.
     pub(crate) refresh_s: Option<u64>,
-    /// A web server asked, and wants its header first.
+    /// Whether to print a CGI header first.
     pub(crate) cgi: bool,
 }
 
@@ -28,7 +28,7 @@ h3 { font-size: 1em; margin: 0 }
 .rsc-multiple { color: orange }
 .warning { color: red; font-weight: bold }";
 
-/// The whole page.
+/// Renders the complete page.
 pub(crate) fn page(view: &View<'_>, head: &Head) -> String {
     let mut text = head_text(head);
     for block in view.blocks() {
@@ -55,7 +55,7 @@ pub(crate) fn page(view: &View<'_>, head: &Head) -> String {
     text
 }
 
-/// What stands before the first section.
+/// Renders everything before the first section.
 fn head_text(head: &Head) -> String {
     let mut text = String::new();
     if head.cgi {
@@ -82,7 +82,7 @@ fn head_text(head: &Head) -> String {
     text
 }
 
-/// Names of what is said in bold, and what is wrong in the colour of a warning.
+/// Renders the summary with bold labels and problems in the warning colour.
 fn summary(text: &mut String, entries: &[Entry]) {
     text.push_str("<ul>\n");
     for entry in entries {
@@ -117,7 +117,7 @@ fn summary(text: &mut String, entries: &[Entry]) {
     text.push_str("</ul>\n");
 }
 
-/// Every node by itself, its state in the colours that its parts call for.
+/// Renders each node separately, colouring each part of its state.
 fn nodes(text: &mut String, nodes: Vec<NodeWords>) {
     text.push_str("<ul>\n");
     for node in nodes {
@@ -165,7 +165,7 @@ fn items(text: &mut String, entries: &[Entry]) {
     }
 }
 
-/// A line with the class that its words call for.
+/// Wraps a line in the CSS class for its state.
 fn item(line: &str) -> String {
     match class(line) {
         Some(class) => format!("<span class=\"{class}\">{}</span>", escaped(line)),
@@ -174,7 +174,7 @@ fn item(line: &str) -> String {
 }
 
 fn class(line: &str) -> Option<&'static str> {
-    // A resource: its name, its agent, its state, with tabs between.
+    // A resource line has name, agent and state, separated by tabs.
     if let Some((_, state)) = line.rsplit_once(":\t").filter(|_| line.contains("\t(")) {
         let state = state.trim();
         return Some(
@@ -204,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_from_the_cib_are_no_markup() {
+    fn escapes_names_from_the_cib() {
         let mut text = String::new();
         list(
             &mut text,
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_has_the_colour_of_its_state() {
+    fn line_class_matches_resource_state() {
         assert_eq!(class("r\t(ocf:a:b):\t Started n1"), Some("rsc-ok"));
         assert_eq!(
             class("r\t(ocf:a:b):\t Started [ n1 n2 ]"),
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_in_the_summary_stands_out() {
+    fn summary_highlights_problems() {
         let mut text = String::new();
         let lines = [
             "Current DC: NONE",

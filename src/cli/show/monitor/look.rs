@@ -1,4 +1,4 @@
-//! What of the cluster is looked at, and the page that comes of it.
+//! Display options of `crm_mon`, and rendering of the selected output.
 
 use crate::{
     cib::Cib,
@@ -23,7 +23,7 @@ use super::{
     view::View,
 };
 
-/// The form of a page.
+/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Form {
     #[default]
@@ -31,44 +31,44 @@ pub(crate) enum Form {
     Text,
     Html,
     Xml,
-    /// XML as it was before there was a common frame.
+    /// The legacy XML format, without the common envelope.
     OldXml,
     Nothing,
 }
 
-/// What is to be shown, and in which form.
+/// What to show, and in which format.
 #[derive(Debug, Default)]
 pub(crate) struct Look {
-    /// The form of the page.
+    /// The output format.
     pub(crate) form: Form,
-    /// How lists are made.
+    /// List formatting options.
     pub(crate) wanted: Wanted,
-    /// This node alone.
+    /// Show only this node.
     pub(crate) node: Option<String>,
-    /// This resource alone.
+    /// Show only this resource.
     pub(crate) rsc: Option<String>,
-    /// Sections more or less than usual, in this order.
+    /// Sections to add to or remove from the default, in order.
     pub(crate) changes: Vec<Change>,
-    /// Bans whose ids begin so.
+    /// Show only bans whose ids start with this prefix.
     pub(crate) ban_prefix: String,
-    /// What a browser is told.
+    /// Settings for the HTML head.
     pub(crate) head: Head,
-    /// One line.
+    /// Whether to print a one-line status.
     pub(crate) simple: bool,
-    /// Every fencing, also what was done once more later.
+    /// Whether to show all fencing operations, including those repeated later.
     pub(crate) all_fencing: bool,
 }
 
-/// What came of it.
+/// The rendered output.
 pub(crate) enum Page {
-    /// As it is written.
+    /// Text to print as is.
     Text(String),
-    /// For a document in the frame that all tools have.
+    /// Elements for the tools' common XML envelope.
     Elements(Vec<Element>),
 }
 
 impl Look {
-    /// Look at a cluster, or at the CIB in its place.
+    /// Renders the status of a cluster or a CIB file.
     pub(crate) fn page(
         &self,
         cib: &Cib,
@@ -100,19 +100,19 @@ impl Look {
         })
     }
 
-    /// Operations, and how often they failed.
+    /// Enables the operations and fail count sections.
     pub(crate) fn operations(&mut self) {
         let sections = Sections::OPERATIONS | Sections::FAILCOUNTS;
         self.changes.push(Change::Add(sections));
     }
 
-    /// Operations with their times.
+    /// Enables operations with their timing.
     pub(crate) fn timing(&mut self) {
         self.wanted.timing = true;
         self.changes.push(Change::Add(Sections::OPERATIONS));
     }
 
-    /// All that is known of nodes and resources.
+    /// Enables all node and resource details.
     pub(crate) fn detail(&mut self) {
         (self.wanted.detail, self.wanted.technical) = (true, true);
     }
@@ -126,7 +126,7 @@ impl Look {
         }
     }
 
-    /// What is to be shown, now that names can be looked up.
+    /// Resolves the filters and sections against the cluster state.
     fn selection(&self, facts: &Facts) -> Result<(Wanted, Selection), Failure> {
         let xml = matches!(self.form, Form::Xml | Form::OldXml);
         let mut wanted = self.wanted.clone();
@@ -148,7 +148,8 @@ impl Look {
     }
 }
 
-/// What is true, and the tickets that constraints wait for, although nobody ever granted them.
+/// Returns the cluster state, including tickets that constraints reference but that were never
+/// granted.
 fn facts_with_tickets(cib: &Cib) -> Facts {
     let mut facts = facts_of(cib);
     let constraints = cib.root().descend(&["configuration", "constraints"]);
@@ -165,7 +166,8 @@ fn facts_with_tickets(cib: &Cib) -> Facts {
     facts
 }
 
-/// Where constraints are read for the page, what a lost ticket freezes is shown as nobody's to manage. // rules/placement §17
+/// If the output reads constraints, shows resources frozen by a lost ticket as unmanaged.
+/// // rules/placement §17
 fn freeze<'f>(facts: &'f mut Facts, cib: &Cib, sections: Sections) -> &'f Facts {
     if !sections.has(Sections::BANS | Sections::TICKETS) {
         return facts;
@@ -180,7 +182,7 @@ fn freeze<'f>(facts: &'f mut Facts, cib: &Cib, sections: Sections) -> &'f Facts 
     facts
 }
 
-/// The whole as `crm_mon --output-as=xml` prints it.
+/// Renders the full status as `crm_mon --output-as=xml` does.
 pub(crate) fn xml(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> String {
     let wanted = Wanted {
         inactive: true,
@@ -203,7 +205,7 @@ pub(crate) fn xml(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> 
     document(view.elements())
 }
 
-/// What `crm_mon --output-as=xml` prints around this.
+/// Wraps elements in the envelope of `crm_mon --output-as=xml`.
 pub(crate) fn document(elements: Vec<Element>) -> String {
     let request = "crm_mon --output-as=xml";
     let document = show::xml::envelope(request, elements, CrmExit::OK, &[]);

@@ -1,7 +1,8 @@
-//! The state of the cluster as `crm_mon` shows it: sections chosen one by one, as text, XML or HTML. // rules/simulation §14 to §16
-//! Enters: a CIB, what the daemon says beside it, and what is to be shown.
-//! Leaves: one page, or its elements.
-//! May touch: nothing; pure but for the time at which it is read.
+//! Cluster status as `crm_mon` shows it: selectable sections as text, XML or HTML.
+//! // rules/simulation §14 to §16
+//! Inputs: a CIB, the daemon's status and the display options.
+//! Outputs: one page, or its XML elements.
+//! Side effects: none; pure except for reading the current time.
 
 mod html;
 mod look;

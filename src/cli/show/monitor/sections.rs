@@ -1,4 +1,5 @@
-//! Which parts of the status are shown: a default, and what the command line adds and takes away. (rules/simulation §14.1)
+//! Selects the status sections: a default set, modified by command-line options.
+//! (rules/simulation §14.1)
 
 use std::ops::{BitOr, BitOrAssign};
 
@@ -33,7 +34,7 @@ impl Sections {
         Self(Self::STACK.0 | Self::DC.0 | Self::TIMES.0 | Self::COUNTS.0 | Self::MAINT_MODE.0);
     pub(crate) const ALL: Self = Self((1 << 17) - 1);
 
-    /// What is shown unless something else is asked for.
+    /// Returns the default sections.
     pub(crate) fn default_of(xml: bool) -> Self {
         if xml {
             return Self::ALL;
@@ -91,18 +92,18 @@ const NAMES: [(&str, Sections); 19] = [
     ("times", Sections::TIMES),
 ];
 
-/// What a command line asks of the set, one after the other.
+/// A command-line change to the set; changes apply in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change {
     /// `--include` with a list.
     Include(String),
     /// `--exclude` with a list.
     Exclude(String),
-    /// An option of its own for a section.
+    /// An option that enables specific sections.
     Add(Sections),
 }
 
-/// The sections, and which ids the constraints among them begin with.
+/// The selected sections, and the id prefix of the bans to show.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Selection {
     pub(crate) sections: Sections,
@@ -110,13 +111,13 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
-    /// Apply changes from left to right.
+    /// Applies changes from left to right.
     pub(crate) fn new(xml: bool, changes: &[Change]) -> Result<Self, Failure> {
         let mut chosen = Selection {
             sections: Sections::default_of(xml),
             ban_prefix: String::new(),
         };
-        // In text, options of the cluster are shown only where they are asked for by name.
+        // In text output, cluster options are shown only if requested by name.
         let all = if xml {
             Sections::ALL
         } else {

@@ -1,4 +1,4 @@
-//! One look at the cluster, as sections of text or as elements. (rules/simulation §14.2 to §15)
+//! Renders one status snapshot as text sections or XML elements. (rules/simulation §14.2 to §15)
 
 use super::sections::{Sections, Selection};
 use crate::{
@@ -15,20 +15,20 @@ use crate::{
     xml::Element,
 };
 
-/// Everything that a look is made of.
+/// The inputs for rendering a status.
 pub(crate) struct View<'v> {
     pub(crate) cib: &'v Cib,
     pub(crate) facts: &'v Facts,
-    /// How many instances there are, are disabled, are blocked by a failure.
+    /// Numbers of resource instances: total, disabled, and blocked by a failure.
     pub(crate) instances: (usize, usize, usize),
     pub(crate) cluster: Option<&'v ClusterStatus>,
     pub(crate) wanted: &'v Wanted,
     pub(crate) chosen: &'v Selection,
-    /// What was fenced.
+    /// The fencing history.
     pub(crate) fencing: Fencing,
 }
 
-/// A section of text: a list, or lines that stand as they are.
+/// A text section: a list, or verbatim lines.
 pub(crate) enum Block {
     List(Entry),
     Notice([&'static str; 2]),
@@ -65,13 +65,13 @@ impl View<'_> {
         self.property("dc-version").unwrap_or(unknown)
     }
 
-    /// The version for programs: nothing where it is not known.
+    /// Returns the version for XML output; empty if unknown.
     fn known_version(&self) -> &str {
         let known = self.cluster.is_some() || self.property("dc-version").is_some();
         if known { self.version() } else { "" }
     }
 
-    /// The node of the cluster that answered.
+    /// Returns the node that answered the request.
     fn origin(&self) -> Option<&str> {
         let cluster = self.cluster?;
         let mut members = cluster.members.iter();
@@ -83,7 +83,7 @@ impl View<'_> {
         self.root().get(name).unwrap_or_default()
     }
 
-    /// The sections in their order.
+    /// Returns the sections in display order.
     pub(crate) fn blocks(&self) -> Vec<Block> {
         let (facts, wanted) = (self.facts, self.wanted);
         let mut blocks = Vec::new();
@@ -189,7 +189,8 @@ impl View<'_> {
         lines.into_iter().map(Entry::Item).collect()
     }
 
-    /// Without a coordinator nothing happens, so that is said in any case.
+    /// Returns the DC line. A missing DC is always shown, since the cluster does nothing without
+    /// one.
     fn dc_line(&self) -> Option<String> {
         let Some((name, _)) = self.dc() else {
             return Some("Current DC: NONE".to_owned());
@@ -267,7 +268,7 @@ impl View<'_> {
         }
     }
 
-    /// The page of text.
+    /// Renders the text output.
     pub(crate) fn text(&self) -> String {
         let mut page = Page::new();
         for block in self.blocks() {
@@ -280,7 +281,7 @@ impl View<'_> {
         page.into_text()
     }
 
-    /// The parts of the document.
+    /// Renders the XML elements.
     pub(crate) fn elements(&self) -> Vec<Element> {
         let (facts, wanted) = (self.facts, self.wanted);
         let mut parts = Vec::new();
@@ -393,7 +394,7 @@ impl View<'_> {
             .with("stonith-timeout-ms", &timeout)
     }
 
-    /// One line for a watchdog of services. Whoever reads it looks at the first words.
+    /// Renders a one-line status for monitoring systems, which parse its first words.
     pub(crate) fn simple(&self) -> String {
         if self.dc().is_none() {
             return "CLUSTER WARN: No DC\n".to_owned();

@@ -1,4 +1,4 @@
-//! `--list-options`: what options there are, for people and for programs that offer them.
+//! `--list-options`: lists the available options as text or XML.
 
 use crate::{
     cib::config::options::{Audience, ClusterOption, Kind, OPTIONS},
@@ -19,7 +19,7 @@ pub(super) fn options(tool: &mut Tool, kind: &str, all: bool) -> Result<(), Fail
     text(tool, title, &options, all)
 }
 
-/// A list of options as lines. Those for few, and those for nobody any more, only when all are wanted.
+/// Prints options as text. Advanced and deprecated options are included only with `all`.
 fn text(tool: &mut Tool, title: &str, options: &[ClusterOption], all: bool) -> Result<(), Failure> {
     tool.line(title)?;
     tool.line("")?;
@@ -73,7 +73,8 @@ fn lines(tool: &mut Tool, name: &str, option: &ClusterOption, note: &str) -> Res
     tool.line("")
 }
 
-/// A list of options as the metadata of an agent: all of them, since each says for whom it is.
+/// Formats options as agent metadata. All are included, since each is flagged as advanced or
+/// deprecated.
 fn agent(name: &str, title: &str, options: &[ClusterOption]) -> Element {
     let mut parameters = Element::new("parameters");
     for option in options {
@@ -121,7 +122,7 @@ fn parameter(name: &str, option: &ClusterOption, instead: Option<&str>) -> Eleme
         .with_child(content)
 }
 
-/// The word for what a value must look like.
+/// Returns the name of a value type.
 fn type_name(kind: Kind) -> &'static str {
     match kind {
         Kind::Boolean => "boolean",

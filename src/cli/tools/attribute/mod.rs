@@ -1,9 +1,10 @@
-//! `crm_attribute`, `crm_master`: attributes of nodes and options of the cluster, one at a time. Agents speak to each
-//! other through them, so a value that was written can be read at once from every node. Transient attributes of a
-//! running cluster go through the attribute manager, as those of `attrd_updater` do.
-//! Enters: arguments as Pacemaker's tools take them.
-//! Leaves: the same texts and exit codes; one command for each attribute that is written.
-//! May touch: what `cli` may.
+//! `crm_attribute`, `crm_master`: query and change node attributes and cluster options, one at a
+//! time. Agents use them to communicate, so a written value is immediately readable on every node.
+//! On a running cluster, transient attributes go through the attribute manager, as with
+//! `attrd_updater`.
+//! Inputs: arguments as Pacemaker's tools accept them.
+//! Outputs: the same output and exit codes; one command per attribute written.
+//! Side effects: the same as `cli`.
 
 mod list;
 
@@ -59,7 +60,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "output-as", true),
 ];
 
-/// What is asked of one attribute, or of several.
+/// The parsed request for one or more attributes.
 #[derive(Default)]
 pub(super) struct Asked {
     pub(super) name: Option<String>,
@@ -86,7 +87,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     beginning_with(Asked::default(), tool, args)
 }
 
-/// What is said already, and then what the command line says.
+/// Applies the command line on top of the presets in `asked`, then runs the request.
 fn beginning_with(mut asked: Asked, tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args).with_optional(&["promotion"]);
     while let Some((name, value)) = options.next()? {
@@ -133,9 +134,9 @@ fn beginning_with(mut asked: Asked, tool: &mut Tool, args: &[String]) -> Result<
     }
 }
 
-/// `crm_master`: the promotion score of the resource whose agent calls.
+/// `crm_master`: the promotion score of the calling agent's resource.
 pub fn master(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    // Quirk: kept with the node for good, unless `-l reboot` says otherwise, which agents do.
+    // Quirk: the attribute is permanent unless `-l reboot` is given, as agents do.
     let asked = Asked {
         promotion: true,
         lifetime: Some("forever".to_owned()),
@@ -144,11 +145,11 @@ pub fn master(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     beginning_with(asked, tool, args)
 }
 
-/// Which attributes are meant.
+/// Selects attributes by name.
 enum Names {
-    /// The one of this name.
+    /// An exact name.
     One(String),
-    /// Those whose name this matches.
+    /// A name pattern.
     Like(Regex),
 }
 
@@ -170,7 +171,7 @@ impl Names {
                 Failure::usage(format!("{pattern:?} is no regular expression: {error}"))
             }),
             (None, Some(name)) => Ok(Names::One(name.clone())),
-            // Whoever only asks, and for none by name, is told of all.
+            // A query without a name lists all attributes.
             (None, None) if asked.query || (asked.value.is_none() && !asked.delete) => {
                 Ok(Names::Like(Regex::new("").expect("it matches everything")))
             }
@@ -186,7 +187,7 @@ impl Names {
     }
 }
 
-/// The section that is meant, by the word that output repeats.
+/// Returns the selected section, under the name shown in the output.
 fn section(asked: &Asked) -> &str {
     let lifetime = match asked.lifetime.as_deref() {
         None if asked.promotion => Some("reboot"),
@@ -201,7 +202,7 @@ fn section(asked: &Asked) -> &str {
     }
 }
 
-/// Answer it, or do it.
+/// Runs the query, update or deletion.
 pub(super) fn one(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let names = Names::of(asked)?;
     let section = section(asked);
@@ -225,7 +226,7 @@ pub(super) fn one(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
         .as_ref()
         .filter(|_| section == "status")
         .map(|(uname, _)| uname.clone());
-    // Only remote nodes are known without an entry.
+    // Only remote nodes can lack a node entry.
     let has_entry = |(uname, _): &(String, String)| object::node(&root, uname).is_some();
     let new_remote = !owner.as_ref().is_none_or(has_entry);
     let place = Place::new(section, owner, set, asked.set.clone())?.of_new_remote(new_remote);
@@ -245,8 +246,9 @@ pub(super) fn one(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     }
 }
 
-/// A transient attribute of a running cluster is the attribute manager's, private ones are known to it alone. False
-/// where the CIB is to be asked or written: in a file, or for what is in the CIB already.
+/// Handles a transient attribute through the attribute manager, which alone knows private ones.
+/// Returns false if the CIB must be used instead: for a file, or to query a value that is already
+/// in the CIB.
 fn managed(
     tool: &mut Tool,
     asked: &Asked,

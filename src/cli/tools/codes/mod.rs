@@ -1,7 +1,7 @@
-//! `crm_error`: what a code means.
-//! Enters: codes, and which numbering they are of.
-//! Leaves: names and texts.
-//! May touch: nothing but what it writes.
+//! `crm_error`: explains result codes.
+//! Inputs: codes and their numbering scheme.
+//! Outputs: names and descriptions.
+//! Side effects: none except its output.
 
 mod table;
 
@@ -31,7 +31,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "output-as", true),
 ];
 
-/// Whose codes they are.
+/// The numbering scheme of a code.
 #[derive(Clone, Copy)]
 enum Numbering {
     Legacy,
@@ -39,7 +39,7 @@ enum Numbering {
     Exit,
 }
 
-/// Run it.
+/// Runs `crm_error`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let (mut names, mut list, mut numbering) = (false, false, Numbering::Legacy);
@@ -95,7 +95,7 @@ fn show(tool: &mut Tool, code: i32, name: Option<&str>, text: &str) {
 }
 
 impl Numbering {
-    /// All that are known.
+    /// Returns all known codes.
     fn codes(self) -> Vec<i32> {
         let system = SYSTEM.iter().map(|(code, _)| *code);
         match self {
@@ -105,7 +105,7 @@ impl Numbering {
         }
     }
 
-    /// Name and text of a code.
+    /// Returns the name and description of a code.
     fn meaning(self, code: i32) -> (&'static str, String) {
         let system = |code: i32| {
             let name = SYSTEM.iter().find(|(known, _)| *known == code);
@@ -118,7 +118,7 @@ impl Numbering {
                 (name, CrmExit(code).text().to_owned())
             }
             Numbering::Legacy => {
-                // A function that fails gives the negative code.
+                // Failing functions return the negated code.
                 let code = code.saturating_abs();
                 match LEGACY.iter().find(|row| row.0 == code) {
                     Some((_, name, text)) => (*name, (*text).to_owned()),
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_numbering_knows_its_own() {
+    fn resolves_codes_in_each_numbering() {
         let of = |numbering: Numbering, code| {
             let (name, text) = numbering.meaning(code);
             format!("{name} - {text}")

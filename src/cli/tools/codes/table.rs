@@ -1,6 +1,6 @@
-//! The codes by which tools and libraries name what went wrong, in three numberings.
+//! Pacemaker's result codes in their three numbering schemes.
 
-/// Codes that a program ends with; their texts are those of `CrmExit`.
+/// Exit codes; their descriptions come from `CrmExit`.
 pub(super) const EXITS: &[(i32, &str)] = &[
     (0, "CRM_EX_OK"),
     (1, "CRM_EX_ERROR"),
@@ -48,7 +48,7 @@ pub(super) const EXITS: &[(i32, &str)] = &[
     (193, "CRM_EX_NONE"),
 ];
 
-/// Codes of functions that were named before there was one numbering; below them, those of the system.
+/// Legacy return codes; lower values are errno values.
 pub(super) const LEGACY: &[(i32, &str, &str)] = &[
     (201, "pcmk_err_generic", "Error"),
     (202, "pcmk_err_no_quorum", "Operation requires quorum"),
@@ -104,8 +104,8 @@ pub(super) const LEGACY: &[(i32, &str, &str)] = &[
     (217, "pcmk_err_unknown_format", "Unknown output format"),
 ];
 
-/// Codes of functions; above them, those of the system.
-/// Gap: the newest three have numbers, and no names that we know.
+/// Standard return codes; positive values are errno values.
+/// Gap: the names of the three newest codes are unknown.
 pub(super) const RETURNS: &[(i32, &str, &str)] = &[
     (-1043, "Unknown", "Error"),
     (-1042, "Unknown", "Error"),
@@ -249,7 +249,7 @@ pub(super) const RETURNS: &[(i32, &str, &str)] = &[
     (0, "pcmk_rc_ok", "OK"),
 ];
 
-/// Names of the system's codes.
+/// Names of the errno values.
 pub(super) const SYSTEM: &[(i32, &str)] = &[
     (1, "EPERM"),
     (2, "ENOENT"),

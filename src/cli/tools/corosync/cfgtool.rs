@@ -1,4 +1,4 @@
-//! `corosync-cfgtool`: how this node is connected to the others. Each of its addresses is a link.
+//! `corosync-cfgtool`: shows this node's connections to its peers. Each local address is a link.
 
 use crate::{
     cli::{
@@ -28,7 +28,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('h', "help", false),
 ];
 
-/// Run it.
+/// Runs `corosync-cfgtool`.
 pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let (mut command, mut only, mut brief) = (None, None, false);
@@ -56,7 +56,8 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         "nodes" => nodes(tool),
         "addresses" => addresses(tool, &given),
         "shutdown" => tool.access.ask(AdminRequest::Shutdown).map(drop),
-        // Where the log goes is up to whoever started the daemon; nothing is kept open that could be moved away.
+        // Nothing to do: logging is set up by the daemon's parent process, and no log file is held
+        // open.
         "reopen-logs" => Ok(()),
         "kill" => Err(
             Failure::new(CrmExit::ERROR, "a node can't be killed from here")
@@ -73,8 +74,8 @@ fn peers(ring: &Ring) -> impl Iterator<Item = &Member> {
     ring.members().iter().filter(|member| !ring.is_me(member))
 }
 
-/// `-s`: a link over which a node does not answer that is there is at fault, and so is one with all others lost; that of
-/// one node which is down is not.
+/// `-s`: a link is faulty if a reachable node does not respond over it, or if all peers are lost. A
+/// single node that is down does not make it faulty.
 fn links(tool: &mut Tool, only: Option<&str>, brief: bool) -> Result<(), Failure> {
     let ring = Ring::read(&mut *tool.access)?;
     let all = peers(&ring).count();
@@ -111,7 +112,7 @@ fn links(tool: &mut Tool, only: Option<&str>, brief: bool) -> Result<(), Failure
     Ok(())
 }
 
-/// The brief form: this node, a node that is connected, one that is not.
+/// Returns the brief status character: local node, connected or disconnected.
 fn digit(ring: &Ring, member: &Member, number: usize) -> char {
     match (ring.is_me(member), ring.is_linked(member, number)) {
         (true, _) => 'n',
@@ -120,7 +121,7 @@ fn digit(ring: &Ring, member: &Member, number: usize) -> char {
     }
 }
 
-/// `-n`: nodes that can be reached, and how.
+/// `-n`: lists the reachable nodes and their links.
 fn nodes(tool: &mut Tool) -> Result<(), Failure> {
     let ring = Ring::read(&mut *tool.access)?;
     tool.line(&format!("Local node ID {}, transport tls", ring.status.me))?;

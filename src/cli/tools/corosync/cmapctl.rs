@@ -1,4 +1,4 @@
-//! `corosync-cmapctl`: names and values. Only those that clients read are there, and none can be set.
+//! `corosync-cmapctl`: a read-only key/value view, limited to the keys that clients read.
 
 use crate::{
     cli::{
@@ -28,10 +28,10 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('h', "help", false),
 ];
 
-/// A name, the type of its value, and the value.
+/// A key, its value type and its value.
 type Entry = (String, &'static str, String);
 
-/// Run it.
+/// Runs `corosync-cmapctl`.
 pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let (mut get, mut quiet, mut stats) = (false, false, false);
@@ -113,7 +113,7 @@ fn entries(ring: &Ring) -> Vec<Entry> {
     add("quorum.provider".into(), "str", "systole_raft".into());
     let this = status.me.to_string();
     add("runtime.votequorum.this_node_id".into(), "u32", this);
-    // Nobody waits to meet all others before it votes.
+    // No node waits for all the others before voting.
     add(
         "runtime.votequorum.wait_for_all_status".into(),
         "u8",

@@ -1,13 +1,13 @@
-//! The members in the form of a `corosync.conf`. Clients read the cluster's name and its nodes there, and some of them
-//! do nothing without it. The daemon keeps it in its directory, and `crm_report` reads it when
-//! there is no daemon.
+//! Renders the membership as a `corosync.conf`. Clients read the cluster name and nodes from it,
+//! and some require it. The daemon keeps it in its data directory, and `crm_report` reads it when
+//! no daemon is running.
 
 use crate::raft::Member;
 
 /// The name of the file.
 pub(crate) const NAME: &str = "corosync.conf";
 
-/// What is in it.
+/// Renders the file content.
 #[must_use]
 pub(crate) fn text<'m>(
     cluster: &str,
@@ -33,7 +33,7 @@ pub(crate) fn text<'m>(
     )
 }
 
-/// Names and first addresses of the nodes in such a text.
+/// Parses the name and first address of each node from such a file.
 #[must_use]
 pub(crate) fn nodes(text: &str) -> Vec<(String, String)> {
     let (mut nodes, mut address) = (Vec::new(), String::new());
@@ -54,7 +54,7 @@ mod tests {
     use crate::terms::NodeId;
 
     #[test]
-    fn every_member_is_a_node_with_its_addresses() {
+    fn lists_each_member_with_its_addresses() {
         let member = Member {
             id: NodeId(3),
             name: "n3".into(),

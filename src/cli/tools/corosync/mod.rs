@@ -1,8 +1,9 @@
-//! What clients ask Corosync: who belongs to the cluster, who is there, who votes, how nodes are reached. Corosync is not
-//! there; the daemon answers from its own membership, in the forms that clients read.
-//! Enters: options of `corosync-quorumtool`, `corosync-cfgtool` and `corosync-cmapctl`.
-//! Leaves: their texts and exit codes; `conf`, a description of the members that clients find in place of a configuration.
-//! May touch: what `cli` may.
+//! Corosync-compatible tools that report membership, reachability, votes and links. There is no
+//! Corosync; the daemon answers from its own membership in the formats that clients expect.
+//! Inputs: options of `corosync-quorumtool`, `corosync-cfgtool` and `corosync-cmapctl`.
+//! Outputs: their output and exit codes; `conf`, a generated membership file that replaces the
+//! Corosync configuration.
+//! Side effects: the same as `cli`.
 
 pub(crate) mod cfgtool;
 pub(crate) mod cmapctl;

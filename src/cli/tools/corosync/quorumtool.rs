@@ -1,4 +1,5 @@
-//! `corosync-quorumtool`: votes, quorum, members. Exit status 2 says that there is no quorum, which `-s` alone does.
+//! `corosync-quorumtool`: votes, quorum and members. Only `-s` exits with status 2 when there is no
+//! quorum.
 
 use std::io::Write as _;
 
@@ -32,7 +33,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('V', "version", false),
 ];
 
-/// Run it.
+/// Runs `corosync-quorumtool`.
 pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let mut style = Style::default();
@@ -92,7 +93,7 @@ fn fixed() -> Failure {
     .cure("`crm cluster role NODE voter|learner|witness` gives a node another role")
 }
 
-/// A new page whenever something is new.
+/// Prints the status whenever the membership changes.
 fn monitor(tool: &mut Tool, style: &Style) -> Result<(), Failure> {
     let mut seen = None;
     loop {

@@ -1,5 +1,5 @@
-//! `--external-agent`: a program that is called for every operation that ends, as long as `crm_mon` runs. Alerts in the CIB
-//! do the same without it; who has an agent of this kind can keep it.
+//! `--external-agent`: runs a program for every completed operation while `crm_mon` is running. CIB
+//! alerts do the same without `crm_mon`; this option keeps existing agents working.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,25 +15,25 @@ use crate::{
     terms::{CrmExit, ExecStatus, OcfExit},
 };
 
-/// How long the program may take.
+/// Timeout for the program.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The exit status and the execution status of an operation that is under way.
+/// The exit status and execution status of a pending operation.
 const PENDING: i32 = -1;
 
-/// Looks at one history after the other.
+/// Detects new events by comparing successive histories.
 #[derive(Debug)]
 pub(super) struct Watch {
     program: String,
     recipient: String,
-    /// Fencing, and not operations of resources.
+    /// Whether to report fencing instead of resource operations.
     fencing_only: bool,
-    /// What was there at the last look; none before the first.
+    /// The events seen at the last poll; `None` before the first.
     seen: Option<BTreeSet<String>>,
 }
 
 impl Watch {
-    /// Nothing is called for what is there at the first look.
+    /// Creates a watcher. Events already present at the first poll are not reported.
     pub(super) fn new(program: &str, recipient: &str, fencing_only: bool) -> Self {
         Watch {
             program: program.to_owned(),
@@ -43,7 +43,7 @@ impl Watch {
         }
     }
 
-    /// Calls the program for what is new since the last look; says what went wrong with it.
+    /// Runs the program for each event since the last poll. Returns its errors.
     pub(super) fn look(&mut self, cib: &Cib, fencing: &Fencing) -> std::io::Result<Vec<String>> {
         let mut wrong = Vec::new();
         if self.fencing_only {
@@ -58,7 +58,7 @@ impl Watch {
         Ok(wrong)
     }
 
-    /// Fencing that ended since the last look.
+    /// Returns the fencing operations completed since the last poll.
     fn fenced(&mut self, fencing: &Fencing) -> Vec<Record> {
         let (mut now, mut news) = (BTreeSet::new(), Vec::new());
         let ended = fencing.records().iter();
@@ -70,7 +70,7 @@ impl Watch {
             }
         }
         self.seen = Some(now);
-        // The newest is the first in the history.
+        // The history is ordered newest first.
         news.reverse();
         news
     }
@@ -98,7 +98,7 @@ impl Watch {
         )
     }
 
-    /// Operations that ended since the last look.
+    /// Returns the resource operations completed since the last poll.
     fn news(&mut self, cib: &Cib) -> Vec<(String, Entry)> {
         let (mut now, mut news) = (BTreeSet::new(), Vec::new());
         let states = cib.status().into_iter().flat_map(|s| s.children());
@@ -113,7 +113,8 @@ impl Watch {
                     "{id} {} {} {} {} {:?}",
                     entry.op, entry.call_id, entry.rc, entry.status, entry.last_rc_change_s
                 );
-                // The last failure stands there twice until something else is the last of its kind.
+                // The last failure is recorded twice until a newer operation replaces the last
+                // entry.
                 let known = self.seen.as_ref().is_none_or(|seen| seen.contains(&mark));
                 if now.insert(mark) && !known {
                     news.push((node.to_owned(), entry));
@@ -128,7 +129,7 @@ impl Watch {
         let target_rc = entry.key.target_rc;
         let done = entry.status == ExecStatus::Done.code();
         if done && entry.rc == target_rc && entry.rc == OcfExit::NOT_RUNNING.0 {
-            // A probe found nothing, as was expected.
+            // Skip probes that found the resource stopped, as expected.
             return Ok(None);
         }
         let desc = match (done, entry.rc == target_rc) {
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn every_end_is_news_once() {
+    fn reports_each_completed_operation_once() {
         let mut watch = Watch::new("/bin/true", "me", false);
         let start = op("d_last_0", "start", 3, 0, 0);
         assert!(watch.news(&cib(&start)).is_empty(), "it was there before");
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn the_program_is_told_what_ended() {
+    fn passes_operation_details_to_the_program() {
         use std::os::unix::fs::PermissionsExt;
         let folder = tempfile::tempdir().expect("a folder");
         let (program, told) = (folder.path().join("agent"), folder.path().join("told"));
@@ -239,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn fencing_is_told_instead_when_only_that_is_watched() {
+    fn watch_fencing_reports_fencing_events() {
         let record = |number: u64, state: State| Record {
             op: OpId {
                 owner: "n1".into(),

@@ -1,4 +1,4 @@
-//! The keys of a live page: each shows or hides a part of it, `?` says which, `q` ends it.
+//! Key bindings of the live view: each toggles a part of the display, `?` lists them and `q` quits.
 
 use crate::cli::{
     failure::Failure,
@@ -9,7 +9,7 @@ use crate::cli::{
     terminal::keyboard,
 };
 
-/// Key, what it shows or hides.
+/// Each key and the part that it toggles.
 const KEYS: &[(char, &str)] = &[
     ('c', "tickets"),
     ('f', "fail counts"),
@@ -25,21 +25,21 @@ const KEYS: &[(char, &str)] = &[
     ('m', "fencing history"),
 ];
 
-/// What a key asks for.
+/// The action bound to a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pressed {
-    /// Another page, with other parts.
+    /// Toggle a part of the display.
     Toggle(char),
-    /// The list of keys.
+    /// Show the key list.
     Help,
-    /// The end.
+    /// Quit.
     Quit,
-    /// A new look.
+    /// Refresh the display.
     Refresh,
 }
 
 impl Pressed {
-    /// By the byte that the terminal sends.
+    /// Maps an input byte to its action.
     pub(super) fn of(byte: u8) -> Self {
         match char::from(byte) {
             _ if keyboard::ends(byte) => Pressed::Quit,
@@ -50,7 +50,7 @@ impl Pressed {
     }
 }
 
-/// Show a part that is hidden, or hide it.
+/// Toggles a part of the display.
 pub(super) fn toggle(
     key: char,
     wanted: &mut Wanted,
@@ -92,7 +92,7 @@ fn flip(switch: &mut bool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The list of keys.
+/// Returns the key list.
 pub(super) fn help() -> String {
     let mut text = "Keys of this page: each shows or hides something.\n\n".to_owned();
     for (key, what) in KEYS {
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_leave_is_one() {
+    fn maps_keys_to_actions() {
         for byte in [b'q', 3, 4] {
             assert_eq!(Pressed::of(byte), Pressed::Quit);
         }

@@ -1,7 +1,8 @@
-//! `crm_mon`: the state of the cluster as text, XML or HTML, once or again and again. // rules/simulation §14 to §16
-//! Enters: the options of Pacemaker's tool, and a CIB.
-//! Leaves: one page, or one after the other.
-//! May touch: the file that is named as the output, and the terminal.
+//! `crm_mon`: cluster status as text, XML or HTML, once or continuously.
+//! // rules/simulation §14 to §16
+//! Inputs: the options of Pacemaker's tool, and a CIB.
+//! Outputs: one status page, or a series of them.
+//! Side effects: the output file and the terminal.
 
 mod external;
 mod keys;
@@ -76,7 +77,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('x', "xml-file", true),
 ];
 
-/// What the command line asks for.
+/// The parsed command line.
 #[derive(Debug, Default)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -90,14 +91,14 @@ struct Asked {
     daemonize: bool,
     foreground: bool,
     pid_file: Option<PathBuf>,
-    /// Called for operations that end, and for whom.
+    /// The external agent to run for completed operations; `recipient` is passed to it.
     agent: Option<String>,
     recipient: String,
-    /// ... for fencing only.
+    /// Whether to run the agent for fencing events only.
     watch_fencing: bool,
 }
 
-/// Run it.
+/// Runs `crm_mon`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut asked = Asked::default();
     let words = with_values(args);
@@ -124,7 +125,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         _ => {}
     }
     if asked.daemonize {
-        // The document is in the file; to whoever started it there is nothing to say.
+        // The document goes to the file, so print none to the caller.
         tool.output_as("text")?;
     }
     if asked.daemonize && !asked.foreground {
@@ -145,7 +146,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     again_and_again(tool, &mut asked)
 }
 
-/// `-m`, `-L` and their long names may have a value; the reader of options wants to know.
+/// Inserts an empty value after `-m`, `-L` and their long forms if none follows, since the option
+/// parser requires one.
 fn with_values(args: &[String]) -> Vec<String> {
     let mut words = Vec::with_capacity(args.len());
     let mut rest = args.iter().peekable();
@@ -247,7 +249,7 @@ impl Asked {
             "external-agent" => self.agent = Some(value),
             "external-recipient" => self.recipient = value,
             "watch-fencing" => self.watch_fencing = true,
-            // `pending`, `verbose`, `text-fancy` change nothing.
+            // `pending`, `verbose` and `text-fancy` have no effect.
             _ => {}
         }
         Ok(())
@@ -268,7 +270,7 @@ impl Asked {
     }
 }
 
-/// Read the cluster, and say what it is like.
+/// Fetches and prints the status once.
 fn look(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let (cib, cluster) = tool.access.whole()?;
     match asked.look.page(&cib, cluster.as_ref(), &asked.look.head)? {
@@ -278,13 +280,14 @@ fn look(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     Ok(())
 }
 
-/// How often the cluster is looked at if nothing is said.
+/// Default refresh interval.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// An agent is to hear of an operation before another one takes its place in the history.
+/// Polling interval with an external agent; short, so that an operation is seen before another
+/// replaces it in the history.
 const AGENT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A new page whenever the time is up: over the old one on a terminal, in place of the old one in a file.
+/// Refreshes the status periodically, redrawing the terminal or replacing the output file.
 fn again_and_again(tool: &mut Tool, asked: &mut Asked) -> Result<(), Failure> {
     let pause = match asked.agent {
         Some(_) => AGENT_INTERVAL,
@@ -311,7 +314,7 @@ fn again_and_again(tool: &mut Tool, asked: &mut Asked) -> Result<(), Failure> {
     loop {
         let text = match one_page(tool, asked, &head, &mut watch) {
             Ok(text) => text,
-            // What was wrong from the start is an error; a cluster that goes away may come back.
+            // A failure on the first poll is an error; after that, the cluster may come back.
             Err(failure) if !known => return Err(failure),
             Err(failure) if asked.look.form == Form::Xml => {
                 framed(tool, Vec::new(), failure.exit, &[failure.message])
@@ -365,14 +368,14 @@ fn one_page(
     })
 }
 
-/// A document for programs.
+/// Wraps elements in the XML result envelope.
 fn framed(tool: &Tool, elements: Vec<Element>, exit: CrmExit, errors: &[String]) -> String {
     let document = show::xml::envelope(&tool.answer.request, elements, exit, errors);
     write::pretty(&crate::cli::dialect::spoken_here(document))
 }
 
-/// Go on in the background, as a process of its own. What is wrong from the start is said before, and whoever started it
-/// finds the page and the file with its number.
+/// Continues in a background process. Startup errors are reported first, and the output and pid
+/// files exist when this returns.
 fn detach(tool: &mut Tool, asked: &Asked, args: &[String]) -> Result<(), Failure> {
     if asked.output_to.is_none() && asked.agent.is_none() {
         let text = "--daemonize has nowhere to write to";

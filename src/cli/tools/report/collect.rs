@@ -1,4 +1,5 @@
-//! What a report is made of. A part that can't be had is named in the report, and the others are there all the same.
+//! Collects the local files of a report. Items that cannot be collected are listed in the report
+//! and do not affect the others.
 
 use std::io::Write;
 use std::path::Path;
@@ -15,13 +16,13 @@ use crate::{
 
 use super::{Asked, mask::Masks, period::Period};
 
-/// How long one part may take.
+/// Timeout for each command.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How much of one part is kept.
+/// Maximum output size of each command, in bytes.
 const MOST: usize = 64 << 20;
 
-/// Our own tools, and what they are to tell.
+/// Report file names and the built-in tool commands that produce them.
 const TOOLS: &[(&str, &[&str])] = &[
     ("cib.xml", &["cibadmin", "--query", "--local"]),
     (
@@ -47,7 +48,7 @@ const TOOLS: &[(&str, &[&str])] = &[
     ("features.txt", &["pacemakerd", "--features"]),
 ];
 
-/// What the machine tells of itself.
+/// System information files.
 const FILES: &[&str] = &[
     "/etc/os-release",
     "/proc/version",
@@ -57,13 +58,13 @@ const FILES: &[&str] = &[
     "/proc/mounts",
 ];
 
-/// All parts, by their names below the top of the report.
+/// The collected files, named relative to the report root.
 #[derive(Debug)]
 pub(super) struct Collected {
     pub(super) files: Vec<(String, Vec<u8>)>,
 }
 
-/// The name of this node, also when its daemon is down.
+/// Returns the local node's name, even if the daemon is down.
 pub(super) fn own_name(tool: &mut Tool, paths: &Paths) -> String {
     if let Ok(name) = local_node(&mut *tool.access) {
         return name;
@@ -77,7 +78,7 @@ pub(super) fn own_name(tool: &mut Tool, paths: &Paths) -> String {
     }
 }
 
-/// Collects what this node has.
+/// Collects the local node's files.
 pub(super) fn all(
     node: &str,
     asked: &Asked,
@@ -95,7 +96,7 @@ pub(super) fn all(
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    // Found also after its file was replaced by a newer one.
+    // This path works even after the binary was replaced by an upgrade.
     let program = Path::new("/proc/self/exe");
     for (file, words) in TOOLS {
         match runtime.block_on(output(program, words)) {
@@ -118,11 +119,12 @@ pub(super) fn all(
     Ok(Collected { files })
 }
 
-/// Standard output of a program under the first word's name, with what it said besides if it failed.
+/// Runs a program under the name in `words[0]` and returns its standard output, plus standard error
+/// if it failed.
 async fn output(program: &Path, words: &[&str]) -> Result<String, String> {
     let args = words.iter().skip(1);
     let mut spec = args.fold(Spec::new(program), |spec, word| spec.arg(*word));
-    // The file may have the name of any of our tools, and is by its name what it is.
+    // The binary selects the tool by its invocation name, and the file may have any tool's name.
     spec.called = words.first().map(Into::into);
     for name in ["SYSTOLE_DIR", "CIB_file", "TZ"] {
         if let Some(value) = std::env::var_os(name) {
@@ -175,8 +177,8 @@ impl Report<'_> {
         }
     }
 
-    /// Inputs of the transitions of the time. One in which a value was masked is written anew, without the word of its
-    /// coordinator that nothing is left out.
+    /// Adds the scheduler inputs in the time range. One with masked values is rewritten without the
+    /// DC's marker that it is complete.
     fn inputs(&mut self, data: &Path) {
         let names = match saved::list(data) {
             Ok(names) => names,
@@ -219,7 +221,7 @@ impl Report<'_> {
         out.finish()
     }
 
-    /// The journal of the daemon, and the files that are named.
+    /// Adds the daemon's journal and the requested log files.
     fn logs(&mut self, asked: &Asked, runtime: &tokio::runtime::Runtime) -> Vec<(String, String)> {
         let mut logs = Vec::new();
         if asked.search {
@@ -254,7 +256,7 @@ impl Report<'_> {
         logs
     }
 
-    /// Lines that say that something went wrong.
+    /// Extracts the log lines that indicate errors.
     fn analysis(&mut self, asked: &Asked, logs: &[(String, String)]) -> Result<(), Failure> {
         let mut words = vec!["CRIT".to_owned(), "ERROR".to_owned()];
         words.extend(asked.patterns.iter().cloned());
@@ -291,7 +293,7 @@ impl Report<'_> {
     }
 }
 
-/// A file in the report is named by its path, so that two logs of one name both have their place.
+/// Derives a file name from a log's full path, so that logs with the same name do not collide.
 fn log_name(path: &Path) -> String {
     let text = path.display().to_string();
     text.trim_start_matches('/').replace('/', "_")

@@ -1,32 +1,33 @@
-//! What stays here: values of passwords and of other names that somebody lists. The names stay in the report, so that one
-//! sees that there was a value.
+//! Masks passwords and the values of user-specified names in a report. The names remain, to show
+//! that a value was set.
 
 use regex::{Captures, Regex};
 
 use crate::{cli::failure::Failure, language::SECRET_WORDS, xml::Element};
 
-/// What stands in place of a value.
+/// The replacement for a masked value.
 const MASK: &str = "****";
 
-/// Names whose values are secret whatever is said: a report leaves the house, so that a word more is masked than on a screen.
+/// Returns the pattern of names that are always masked. Reports are sent to third parties, so it
+/// has one more keyword than on-screen masking.
 fn names() -> String {
     format!("[a-z_-]*(?:{SECRET_WORDS}|private)[a-z0-9_-]*")
 }
 
-/// Which names are meant.
+/// The patterns of what to mask.
 #[derive(Debug)]
 pub(super) struct Masks {
     names: Regex,
-    /// `name=value` and its kin up to the value.
+    /// Matches `name=value` and similar forms, up to the value.
     assigned: Regex,
-    /// What follows then.
+    /// Matches the value that follows.
     value: Regex,
-    /// The same as two attributes of an element.
+    /// Matches a name and value given as two XML attributes.
     pair: Regex,
 }
 
 impl Masks {
-    /// With these names besides.
+    /// Creates the masks with additional name patterns.
     pub(super) fn new(more: &[String]) -> Result<Self, Failure> {
         let mut names = names();
         for pattern in more {
@@ -45,7 +46,7 @@ impl Masks {
         })
     }
 
-    /// Masks values in a document; how many there were.
+    /// Masks values in an XML document. Returns how many were masked.
     pub(super) fn element(&self, element: &mut Element) -> usize {
         let mut count = 0;
         let secret = element
@@ -71,7 +72,7 @@ impl Masks {
                 .sum::<usize>()
     }
 
-    /// Masks values in lines.
+    /// Masks values in plain text.
     pub(super) fn text(&self, text: &str) -> String {
         let text = self.pair.replace_all(text, |found: &Captures<'_>| {
             match self.names.is_match(&found[2]) {
@@ -81,7 +82,7 @@ impl Masks {
         });
         let (mut masked, mut at) = (String::new(), 0);
         while let Some(found) = self.assigned.captures_at(&text, at) {
-            // What follows a harmless name is looked at, too: a secret may be assigned in it.
+            // Also scan the value of a harmless name, since it may contain a secret assignment.
             let end = found.get_match().end();
             masked.push_str(&text[at..end]);
             at = end;
@@ -101,7 +102,7 @@ mod tests {
     use crate::xml::{Limits, parse, write};
 
     #[test]
-    fn values_of_secret_names_stay_here() {
+    fn masks_values_of_secret_names() {
         let masks = Masks::new(&["pin.*".to_owned()]).expect("a pattern");
         let text = "<a><nvpair name=\"passwd\" value=\"x1\"/><nvpair name=\"ip\" value=\"x2\"/>\
                     <nvpair name=\"pincode\" value=\"x3\"/><b password=\"x4\"/></a>";

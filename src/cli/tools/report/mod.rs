@@ -1,8 +1,9 @@
-//! `crm_report`: all that somebody needs who was not there, in one archive.
-//! Enters: the period, names of further log files, patterns of names whose values stay here.
-//! Leaves: `DEST.tar.bz2` (or a directory) with a folder for each node, readable by its owner alone, with secrets masked.
-//! May touch: the node's own directory, logs, `/proc`; it runs our own tools, `journalctl`, and `ssh` to nodes that the
-//! cluster does not reach.
+//! `crm_report`: collects everything needed to diagnose a problem in one archive.
+//! Inputs: the time range, extra log files, and patterns of names whose values are masked.
+//! Outputs: `DEST.tar.bz2` (or a directory) with a directory per node, readable only by its owner,
+//! with secrets masked.
+//! Side effects: reads the node's data directory, logs and `/proc`; runs the built-in tools,
+//! `journalctl`, and `ssh` for nodes that the cluster cannot reach.
 
 mod collect;
 mod mask;
@@ -49,7 +50,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "sos-mode", false),
     ('u', "user", true),
     ('e', "rsh", true),
-    // What a cluster of this kind does not need to be told.
+    // Options that do not apply to Systole.
     ('c', "cluster", true),
     ('C', "corosync", false),
     ('D', "max-depth", true),
@@ -57,7 +58,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "cts-log", true),
 ];
 
-/// What the command line asks for.
+/// The parsed command line.
 #[derive(Debug, Default)]
 struct Asked {
     from: Option<String>,
@@ -75,7 +76,7 @@ struct Asked {
     rsh: Option<String>,
 }
 
-/// Run it.
+/// Runs `crm_report`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut options = Options::new(OPTIONS, args);
     let mut asked = Asked {
@@ -140,7 +141,7 @@ fn report(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let paths = Paths::from_env();
     let named = !asked.nodes.is_empty() || asked.single;
     if !paths.config().exists() && !named && tool.access.live() {
-        // Clients look for these words.
+        // Clients match on this text.
         return Err(Failure::new(
             CrmExit::ERROR,
             "ERROR: Cannot determine nodes; specify --nodes or --single-node",
@@ -175,7 +176,7 @@ fn report(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     ))
 }
 
-/// Where it goes, and the folder that all of it is in.
+/// Returns the output path and the name of the report's top directory.
 fn destination(asked: &Asked, now_s: i64) -> Result<(PathBuf, String), Failure> {
     let dest = asked.dest.clone().unwrap_or_else(|| {
         let now = crate::terms::DateTime::from_epoch(now_s).to_string();
@@ -195,7 +196,7 @@ fn destination(asked: &Asked, now_s: i64) -> Result<(PathBuf, String), Failure> 
     Ok((target, top.trim_end_matches(".tar.bz2").to_owned()))
 }
 
-/// This node's part and those of the others, which collect meanwhile.
+/// Collects the local part while the other nodes collect theirs, then merges them.
 fn everything(
     tool: &mut Tool,
     asked: &Asked,
@@ -266,7 +267,7 @@ fn as_archive(
     archive.into_inner()?.finish().map(|_| ())
 }
 
-/// A new file that nobody else may read.
+/// Creates a new file that only its owner can read.
 fn private(path: &Path) -> std::io::Result<std::fs::File> {
     std::fs::OpenOptions::new()
         .write(true)

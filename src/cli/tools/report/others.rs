@@ -1,5 +1,5 @@
-//! The parts of other nodes. The daemon of this node has them collected over the cluster's own connections; of a node that
-//! can't be reached so (its daemon is down, or ours is), `ssh` is tried, as the original does.
+//! Collects the report parts of other nodes through the local daemon, over the cluster connections.
+//! If either daemon is down, falls back to `ssh`, as Pacemaker's tool does.
 
 use std::io::Read;
 use std::path::{Component, Path, PathBuf};
@@ -24,37 +24,37 @@ use crate::{
 
 use super::Asked;
 
-/// How long a part may take to be collected and fetched.
+/// Timeout for collecting and fetching one node's part.
 const PATIENCE: Duration = Duration::from_secs(360);
-/// Between two questions whether it is collected.
+/// Polling interval while a node is collecting.
 const AGAIN: Duration = Duration::from_millis(200);
-/// How much an archive may hold.
+/// Maximum archive size, in bytes.
 const MOST: u64 = 1 << 30;
-/// How other nodes are reached, if nothing else is said: nobody can be asked for a password.
+/// The default remote shell command; it never prompts for a password.
 const SSH: &str = "ssh -T -o BatchMode=yes -o ConnectTimeout=5";
 
-/// A node whose part is wanted.
+/// A node to collect from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Other {
     pub(super) name: String,
-    /// Where ssh finds it: its first address, if one is known.
+    /// The ssh host: its first address, if known.
     host: String,
     state: State,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum State {
-    /// Collecting, by this number.
+    /// Collection has started, with this id.
     Begun(Uuid),
-    /// The cluster does not get it, and why.
+    /// Collection through the cluster failed, for this reason.
     Lost(String),
 }
 
-/// What came of a node.
+/// A node's files, or the reason why they are missing.
 pub(super) type Part = Result<Vec<(String, Vec<u8>)>, String>;
 
-/// The other nodes of which something is wanted: those that are named, or all that are known here. Each that can be reached
-/// has begun to collect when this returns.
+/// Starts collection on the other nodes: those requested, or all known ones. Every reachable node
+/// has started when this returns.
 pub(super) fn begin(
     tool: &mut Tool,
     asked: &Asked,
@@ -89,7 +89,8 @@ pub(super) fn begin(
         .collect()
 }
 
-/// All nodes that this one knows of, with where they are. The daemon writes the members down, so they are known without it.
+/// Returns all known nodes with their hosts. The daemon saves the membership to a file, so this
+/// also works when it is down.
 fn known(tool: &mut Tool, paths: &Paths) -> Vec<(String, String)> {
     let mut nodes: Vec<(String, String)> = match tool.access.ask(AdminRequest::Status) {
         Ok(AdminAnswer::Status(status)) => status
@@ -116,7 +117,7 @@ fn ask(tool: &mut Tool, node: &str, ask: PartAsk) -> Result<PartAnswer, Failure>
     question(&mut *tool.access, PartRequest { node, ask })
 }
 
-/// What all of them have, in their order.
+/// Fetches the parts of all nodes, in order.
 pub(super) fn fetch(
     tool: &mut Tool,
     asked: &Asked,
@@ -183,7 +184,7 @@ async fn by_ssh(asked: &Asked, wanted: &PartWanted, other: &Other) -> Result<Vec
         .timeout(PATIENCE);
     spec.called = Some(name.into());
     spec.output_limit = usize::try_from(MOST).unwrap_or(usize::MAX);
-    // An agent with keys, and where they are otherwise.
+    // Let ssh find its agent and key files.
     for name in ["PATH", "HOME", "USER", "LOGNAME", "SSH_AUTH_SOCK"] {
         if let Some(value) = std::env::var_os(name) {
             spec = spec.env(name, value);
@@ -213,12 +214,12 @@ fn in_path(name: &str) -> Option<PathBuf> {
     places.find(|place| place.is_file())
 }
 
-/// A word as a shell reads it.
+/// Quotes an argument for a shell.
 fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', "'\\''"))
 }
 
-/// The files of an archive that another node made, below that node's name whatever it calls itself.
+/// Extracts another node's archive under `node`, regardless of the node name used in the archive.
 fn unpack(packed: &[u8], node: &str) -> std::io::Result<Vec<(String, Vec<u8>)>> {
     let plain = bzip2::read::MultiBzDecoder::new(packed).take(MOST);
     let mut archive = tar::Archive::new(plain);
@@ -238,7 +239,7 @@ fn unpack(packed: &[u8], node: &str) -> std::io::Result<Vec<(String, Vec<u8>)>> 
     Ok(files)
 }
 
-/// `TOP/NODE/a/b` and `TOP/b` without what stands before `a/b` and `b`.
+/// Strips the leading directories: `TOP/NODE/a/b` becomes `a/b`, and `TOP/b` becomes `b`.
 fn below(path: &Path) -> Option<String> {
     let parts: Option<Vec<_>> = path
         .components()
@@ -259,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_another_node_are_below_its_name() {
+    fn strips_archive_prefix_and_rejects_unsafe_paths() {
         let of = |path: &str| below(Path::new(path));
         assert_eq!(of("r/n2/cib.xml").as_deref(), Some("cib.xml"));
         assert_eq!(of("r/n2/logs/a.log").as_deref(), Some("logs/a.log"));
@@ -270,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn words_reach_a_shell_as_they_are() {
+    fn quotes_shell_arguments() {
         assert_eq!(quoted("-l a'b $(c)"), "'-l a'\\''b $(c)'");
     }
 }

@@ -1,10 +1,10 @@
-//! The time that a report is about.
+//! The time range of a report.
 
 use jiff::{Timestamp, civil, tz::TimeZone};
 
 use crate::{cli::failure::Failure, clock, terms::DateTime};
 
-/// From then to then, in seconds since 1970.
+/// Start and end, in seconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Period {
     pub(super) from_s: i64,
@@ -12,14 +12,14 @@ pub(super) struct Period {
 }
 
 impl Period {
-    /// In words, a line for each end.
+    /// Formats the start and end on separate lines.
     pub(super) fn text(&self) -> String {
         let of = DateTime::from_epoch;
         format!("From {}\nTo   {}\n", of(self.from_s), of(self.to_s))
     }
 
-    /// The lines of a log that fall into it. A line without a time belongs to the one before; a log without times is
-    /// taken whole.
+    /// Returns the log lines in the range. A line without a timestamp belongs to the previous one;
+    /// a log without timestamps is kept whole.
     pub(super) fn lines(&self, log: &str) -> String {
         let mut inside = true;
         let mut kept = String::new();
@@ -36,19 +36,20 @@ impl Period {
     }
 }
 
-/// Our own logs begin with a time like `2026-11-27T03:44:02.123Z`.
+/// Parses the timestamp that starts Systole's log lines, such as `2026-11-27T03:44:02.123Z`.
 fn time_of(line: &str) -> Option<i64> {
     let word = line.split_whitespace().next()?;
     let at: Timestamp = word.parse().ok()?;
     Some(at.as_second())
 }
 
-/// A moment as `YYYY-M-D H:M:S`, with parts left out: no seconds, no time (midnight), no date (today). Local time.
+/// Parses a local time as `YYYY-M-D H:M:S`. The seconds, the time (midnight) or the date (today)
+/// may be omitted.
 pub(super) fn moment(text: &str, now_s: i64) -> Result<i64, Failure> {
     if text == "now" {
         return Ok(now_s);
     }
-    // As nodes tell each other: they may be in several time zones.
+    // Nodes exchange epoch times, since they may be in different time zones.
     let exact = text.strip_prefix('@').and_then(|text| text.parse().ok());
     exact.or_else(|| read(text, now_s)).ok_or_else(|| {
         Failure::usage(format!("`{text}` is no time"))
@@ -83,7 +84,7 @@ fn read(text: &str, now_s: i64) -> Option<i64> {
     let at = date
         .unwrap_or_else(|| today.date())
         .to_datetime(time.unwrap_or(civil::Time::MIN));
-    // What local time it is then: the offset may differ from that of today.
+    // Use the UTC offset at that time, which may differ from today's.
     let utc_s = at.to_zoned(TimeZone::UTC).ok()?.timestamp().as_second();
     Some(utc_s - i64::from(clock::utc_offset_s(utc_s)))
 }
@@ -97,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_in_all_their_forms() {
+    fn parses_all_time_formats() {
         // Noon of 2026-11-27, UTC.
         let now_s = 1_795_780_800;
         let day_s = now_s / 86_400 * 86_400;
@@ -113,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_cut_at_both_ends() {
+    fn filters_log_lines_by_period() {
         let period = Period {
             from_s: 1_795_780_800,
             to_s: 1_795_780_860,

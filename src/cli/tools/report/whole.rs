@@ -1,13 +1,14 @@
-//! One report from the parts of several nodes: a folder for each, and on top what somebody reads first.
+//! Merges the parts of several nodes into one report: a directory per node, with the summary and
+//! analysis at the top level.
 
 use super::{collect::Collected, others::Part, period::Period};
 
-/// What a node says of its own part.
+/// The file that summarizes a node's part.
 const SUMMARY: &str = "report.summary";
-/// What went wrong according to its logs.
+/// The file with the errors found in a node's logs.
 const ANALYSIS: &str = "analysis.txt";
 
-/// Puts the parts together. What is missing is named on top.
+/// Merges the parts. Missing nodes are listed in the top-level summary.
 pub(super) fn of(
     own: Option<Collected>,
     parts: &[(String, Part)],
@@ -68,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_missing_is_named_on_top() {
+    fn summary_lists_missing_nodes() {
         let file = |name: &str, text: &str| (name.to_owned(), text.as_bytes().to_vec());
         let own = Collected {
             files: vec![

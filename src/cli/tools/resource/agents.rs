@@ -1,4 +1,4 @@
-//! What agents there are on this machine, and what they say of themselves.
+//! Lists the locally installed agents and their metadata.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! `--constraints` and `--stack`: where a resource may be, and with what, from resource to resource.
+//! `--constraints` and `--stack`: a resource's location and colocation constraints, optionally
+//! followed recursively.
 
 use std::collections::BTreeSet;
 
@@ -21,13 +22,13 @@ use crate::{
 
 use super::Asked;
 
-/// Show them.
+/// Prints the constraints.
 pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let id = asked.need_rsc()?;
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
     let given = found(&facts, &cib, id)?;
-    // Constraints are written for the whole; those for a member are seldom meant.
+    // Use the top-level resource: constraints usually refer to it rather than to a member.
     let rsc = if asked.force {
         given
     } else {
@@ -42,7 +43,7 @@ pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
         elements: Vec::new(),
     };
     let mut entries: Vec<Entry> = walk.locations(rsc).into_iter().collect();
-    // A way that came back to where it began says nothing about the other direction.
+    // Track visited resources separately for each direction.
     entries.extend(walk.colocations(rsc, false));
     walk.seen.clear();
     entries.extend(walk.colocations(rsc, true));
@@ -55,16 +56,16 @@ pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A walk along colocations.
+/// A traversal of the colocation graph.
 struct Walk<'a> {
     facts: &'a Facts,
     constraints: Constraints,
-    /// The constraints as somebody wrote them.
+    /// The constraints as configured.
     written: Option<&'a Element>,
     recursive: bool,
-    /// Resources whose colocations are being shown, or were.
+    /// Resources that have been visited.
     seen: BTreeSet<RscIdx>,
-    /// What the document holds, in the order of the text.
+    /// The XML elements, in the order of the text output.
     elements: Vec<Element>,
 }
 
@@ -76,9 +77,9 @@ impl Walk<'_> {
     fn locations(&mut self, rsc: RscIdx) -> Option<Entry> {
         let name = self.id(rsc).to_owned();
         let mut entries = Vec::new();
-        // The last one written is the first to be applied, and told.
+        // The last configured constraint is applied and listed first.
         for location in self.constraints.locations.iter().rev() {
-            // Health acts like a location, but nobody wrote it.
+            // Node health acts like a location constraint but is not a configured one.
             if location.rsc != rsc || matches!(location.cause, Cause::Health { .. }) {
                 continue;
             }
@@ -139,7 +140,7 @@ impl Walk<'_> {
         (!entries.is_empty()).then_some(Entry::List(title, entries))
     }
 
-    /// Colocations that somebody wrote, on one side of a resource.
+    /// Returns the explicitly configured colocations on one side of a resource.
     fn listed(&self, rsc: RscIdx, upward: bool) -> Vec<ColIdx> {
         let list = if upward {
             &self.constraints.this_with[rsc]
@@ -175,7 +176,7 @@ impl Walk<'_> {
     }
 }
 
-/// A location by rule goes by the name of the rule.
+/// Returns the displayed id; a rule-based location is listed under its rule's id.
 fn shown_id<'a>(written: Option<&'a Element>, id: &'a str) -> &'a str {
     let constraint = written.and_then(|written| written.child_by_id("rsc_location", id));
     let rule = constraint.and_then(|constraint| constraint.child("rule"));
@@ -184,7 +185,7 @@ fn shown_id<'a>(written: Option<&'a Element>, id: &'a str) -> &'a str {
 
 fn notes(colocation: &Colocation, upward: bool) -> String {
     let mut notes = vec![format!("score={}", colocation.score)];
-    // It is the role of the primary that counts, for both.
+    // Both directions show the role of the primary resource.
     let role = colocation.primary_role;
     let word = if upward { "with" } else { "needs" };
     if matches!(role, Role::Promoted | Role::Unpromoted) {
@@ -194,7 +195,8 @@ fn notes(colocation: &Colocation, upward: bool) -> String {
     notes.join(", ")
 }
 
-/// Every resource that follows one by colocations, nearest first, each once.
+/// Returns a resource and those that follow it through colocations, nearest first, without
+/// duplicates.
 pub(super) fn followers(facts: &Facts, constraints: &Constraints, rsc: RscIdx) -> Vec<RscIdx> {
     fn add(facts: &Facts, constraints: &Constraints, rsc: RscIdx, out: &mut Vec<RscIdx>) {
         out.push(rsc);

@@ -1,4 +1,5 @@
-//! `--digests`: the hashes by which a changed configuration is noticed, and what goes into them. (rules/input §28)
+//! `--digests`: the hashes used to detect configuration changes, and their inputs.
+//! (rules/input §28)
 
 use crate::{
     cli::{
@@ -22,7 +23,7 @@ use super::Asked;
 const TIMEOUT: &str = "CRM_meta_timeout";
 const INTERVAL: &str = "CRM_meta_interval";
 
-/// Show them for a resource on a node, with parameters that the command line overrides.
+/// Prints the digests of a resource on a node, applying parameter overrides from the command line.
 pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let id = asked.need_rsc()?;
     let node_name = asked.need_node()?;
@@ -81,7 +82,7 @@ pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     if facts.rscs[rsc].flags.fence_device && facts.hashed_as_of_old(op.map(|op| &op.element)) {
         open.retain(|name, _| !is_fencer_parameter(name));
     }
-    // Without names, a digest that is recorded stands for all of them.
+    // Without a parameter list, a recorded restart digest covers all parameters.
     let restart = listed("op-force-restart").map(|names| {
         let mut some = base.clone();
         some.retain(|name, _| names.contains(&name));
@@ -119,8 +120,8 @@ fn parameters(table: &NvTable) -> Element {
     element
 }
 
-/// The operation that tells most about what the resource was begun with on a node: the newest of those that look at
-/// it or begin something, else any, and a failure only where there is nothing else.
+/// Returns the operation that best reflects how the resource was started on a node: the newest
+/// probe, start, promote or migration; else any other; a failure only as a last resort.
 fn telling_op(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<&HistoryOp> {
     let mut known = facts.history.iter();
     let entry = known.find(|entry| entry.rsc == Some(rsc) && entry.node == node)?;
@@ -141,7 +142,7 @@ fn telling_op(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<&HistoryOp> {
     entry.recorded.ops.iter().max_by_key(|op| rank(op))
 }
 
-/// What the history of the resource on the node says of parameters.
+/// Returns the last start or monitor entry with parameter digests for the resource on the node.
 fn last_start(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<&Element> {
     let entry = facts
         .history

@@ -1,4 +1,4 @@
-//! `--force-*` and `--validate`: the agent of a resource run here and now, past the cluster.
+//! `--force-*` and `--validate`: run a resource's agent locally, bypassing the cluster.
 
 use crate::{
     cli::{
@@ -12,7 +12,7 @@ use crate::{
 
 use super::Asked;
 
-/// Run it.
+/// Runs the agent action and prints the result.
 pub(super) fn run(tool: &mut Tool, asked: &Asked, task: Task) -> Result<(), Failure> {
     let mut subject = match &asked.rsc {
         Some(id) => Subject::resource(&mut *tool.access, id, task, asked.force)?,
@@ -38,7 +38,7 @@ fn of_options(asked: &Asked) -> Result<Subject, Failure> {
     Subject::agent(class, asked.provider.as_deref(), kind)
 }
 
-/// What an agent had to say, where clients look for it: all that it printed, or else why it was not run.
+/// Builds the `command` element that clients read: the agent's output, or else why it was not run.
 fn said(ran: &Ran) -> Option<Element> {
     let (out, mut errors) = (ran.heard.out(), ran.heard.errors());
     if out.is_empty() && errors.is_empty() {

@@ -1,4 +1,4 @@
-//! `--move`, `--ban`, `--clear`: location constraints with ids by which they are found again.
+//! `--move`, `--ban`, `--clear`: manage location constraints with well-known ids.
 
 use crate::{
     cib::Cib,
@@ -18,7 +18,7 @@ use crate::{
 
 use super::Asked;
 
-/// `--move`: to a node, or away from where it is.
+/// `--move`: moves a resource to a node, or away from its current one.
 pub(super) fn relocate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let (cib, facts) = read(tool, asked)?;
     let Some(node) = &asked.node else {
@@ -33,7 +33,7 @@ pub(super) fn relocate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
         return Err(Failure::new(CrmExit::EXISTS, message).cure("--force keeps it there"));
     }
     let until = until(tool, asked)?;
-    // An earlier wish for any node, and a ban from this one, would stand against this wish.
+    // Remove an earlier move to any node and a ban from this node, which would conflict.
     let ours = |constraint: &Element| {
         constraint.id() == Some(format!("cli-prefer-{id}").as_str())
             || constraint.id() == Some(format!("cli-ban-{id}-on-{node}").as_str())
@@ -58,8 +58,8 @@ pub(super) fn relocate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     }
 }
 
-/// The node that a move to another one would leave, and how many there are: of a promotable clone, where it is
-/// promoted. Instances stay where they are unless there is but one.
+/// Returns the node that a move would vacate and the number of current nodes; for a promotable
+/// clone, those where it is promoted. No node is vacated unless there is exactly one.
 fn left_by_move(
     facts: &Facts,
     id: &str,
@@ -95,7 +95,7 @@ fn promoted_nodes(facts: &Facts, rsc: RscIdx) -> Vec<NodeIdx> {
         .collect()
 }
 
-/// `--ban`: away from a node, or from where it is.
+/// `--ban`: bans a resource from a node, or from its current one.
 pub(super) fn ban(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let (cib, facts) = read(tool, asked)?;
     let Some(node) = &asked.node else {
@@ -106,9 +106,9 @@ pub(super) fn ban(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     ban_from(tool, asked, cib.into_root(), &node)
 }
 
-/// `--clear`: constraints of earlier moves and bans.
+/// `--clear`: removes the constraints of earlier moves and bans.
 pub(super) fn clear(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
-    // What has expired is nobody's wish any more, whatever resource it was about.
+    // Expired constraints can be cleared for all resources at once.
     let (cib, facts) = if asked.expired && asked.rsc.is_none() {
         let cib = tool.access.cib()?;
         let facts = facts_of(&cib);
@@ -143,7 +143,7 @@ fn read(tool: &mut Tool, asked: &Asked) -> Result<(Cib, Facts), Failure> {
 
 fn ban_current(tool: &mut Tool, asked: &Asked, facts: &Facts) -> Result<(), Failure> {
     let id = asked.need_rsc()?;
-    // The node that is meant where none is named: the only one, or that of the only promoted instance.
+    // Default to the only active node, or to the node of the only promoted instance.
     let rsc = find(facts, id);
     let nodes = rsc.map_or_else(Vec::new, |rsc| nodes_of(facts, rsc));
     let promoted = rsc.map_or_else(Vec::new, |rsc| promoted_nodes(facts, rsc));
@@ -194,7 +194,7 @@ fn warn(tool: &mut Tool, asked: &Asked, node: &str) -> Result<(), Failure> {
     ))
 }
 
-/// The end of the lifetime that was asked for.
+/// Returns the end of the requested lifetime.
 fn until(tool: &mut Tool, asked: &Asked) -> Result<Option<String>, Failure> {
     let Some(text) = &asked.lifetime else {
         return Ok(None);
@@ -231,7 +231,8 @@ fn put(
     current_root(tool)
 }
 
-/// Remove constraints, each by a change of its own, so that one that somebody removed meanwhile keeps no other.
+/// Removes constraints in separate changes, so that one removed concurrently does not block the
+/// others.
 fn drop_each(
     tool: &mut Tool,
     mut root: Element,
@@ -264,7 +265,7 @@ fn current_root(tool: &mut Tool) -> Result<Element, Failure> {
     tool.access.cib().map(Cib::into_root)
 }
 
-/// Whether the lifetime of a constraint is over.
+/// Whether a constraint's lifetime has expired.
 fn has_expired(constraint: &Element, now: DateTime) -> bool {
     let mut dates = constraint
         .descendants()

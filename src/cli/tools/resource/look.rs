@@ -1,4 +1,4 @@
-//! Resources as they are: all of them, one with its configuration, where one runs.
+//! Resource queries: list them, show one's configuration, or locate one.
 
 use crate::{
     cli::{
@@ -41,7 +41,7 @@ pub(super) fn list(tool: &mut Tool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `--list-raw`: the ids of all that runs by itself, instances with their numbers.
+/// `--list-raw`: the ids of all primitives, with instance numbers for clones.
 pub(super) fn list_raw(tool: &mut Tool) -> Result<(), Failure> {
     let facts = facts_of(&tool.access.cib()?);
     let ids: Vec<String> = facts
@@ -67,7 +67,7 @@ pub(super) fn item_list(name: &str, items: &[String], item: impl Fn(&str) -> Ele
         .with_children(items.iter().map(|text| item(text)))
 }
 
-/// `--query-xml`, with templates filled in or as written.
+/// `--query-xml`, with templates expanded or as written.
 pub(super) fn query(tool: &mut Tool, asked: &Asked, expanded: bool) -> Result<(), Failure> {
     let id = asked.need_rsc()?;
     let cib = tool.access.cib()?;
@@ -77,7 +77,7 @@ pub(super) fn query(tool: &mut Tool, asked: &Asked, expanded: bool) -> Result<()
     let written = object::resource(cib.root(), it.xml_id.as_str()).map(|(element, _)| element);
     let element = written.filter(|_| !expanded).unwrap_or(&it.element);
     let text = write::pretty(element);
-    // Of what is cloned, only the instances that are somewhere.
+    // For clones, show only the active instances.
     let wanted = show::Wanted {
         inactive: it.is_primitive(),
         ..all()
@@ -95,7 +95,7 @@ pub(super) fn query(tool: &mut Tool, asked: &Asked, expanded: bool) -> Result<()
     Ok(())
 }
 
-/// The lines of an entry, without titles and bullets.
+/// Prints the lines of an entry without titles and bullets.
 fn plain(tool: &mut Tool, entry: &show::Entry) -> Result<(), Failure> {
     match entry {
         show::Entry::Item(text) => tool.line(text),

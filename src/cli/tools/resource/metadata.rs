@@ -1,11 +1,13 @@
-//! `--list-options`: meta attributes of primitives, and parameters that the fencer reads of any fence device.
+//! `--list-options`: the meta attributes of primitives, and the parameters common to all fence
+//! devices.
 
 use crate::{
     cli::{failure::Failure, show::xml::text_element, tools::tool::Tool},
     xml::Element,
 };
 
-/// An option: for whom, its name, the type of its values, their choice, the default, and what it is for.
+/// An option: whether it is advanced, its name, value type, allowed values, default and
+/// description.
 struct Opt {
     advanced: bool,
     name: &'static str,
@@ -54,7 +56,7 @@ const fn advanced(opt: Opt) -> Opt {
     }
 }
 
-/// The meta attributes of primitives, each as agents describe a parameter.
+/// Returns the meta attributes of primitives as agent metadata parameters.
 pub(crate) fn meta_attributes() -> impl Iterator<Item = Element> {
     PRIMITIVE.iter().map(parameter)
 }
@@ -337,7 +339,7 @@ fn list(kind: &str) -> Option<List> {
     }
 }
 
-/// Refuse a kind of which there is no list.
+/// Rejects an unknown option list type.
 pub(super) fn check_kind(kind: &str) -> Result<(), Failure> {
     known(kind).map(|_| ())
 }
@@ -349,7 +351,8 @@ fn known(kind: &str) -> Result<List, Failure> {
     })
 }
 
-/// List one kind of them. Lines are for what everybody may need, unless `all` is asked for; the document holds all.
+/// Lists the options of one type. Text output omits advanced options unless `all` is set; XML
+/// includes all.
 pub(super) fn options(tool: &mut Tool, kind: &str, all: bool) -> Result<(), Failure> {
     let (name, title, list) = known(kind)?;
     tool.line(title)?;

@@ -1,8 +1,8 @@
-//! `crm_resource`: resources listed, explained, configured one attribute at a time, moved, cleaned up, and their agents
-//! run by hand.
-//! Enters: the command line, the CIB.
-//! Leaves: lines or elements through `cli::tools::tool`, changes of the CIB, requests to the daemon.
-//! May touch: what `cli` may; agents on this machine, through the executor.
+//! `crm_resource`: lists, explains, moves and cleans up resources, changes single attributes, and
+//! runs agents manually.
+//! Inputs: the command line and the CIB.
+//! Outputs: lines or elements through `cli::tools::tool`, CIB changes and daemon requests.
+//! Side effects: the same as `cli`; runs local agents through the executor.
 
 pub(super) mod agents;
 use std::io::Write;
@@ -83,7 +83,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "force-start", false),
     ('\0', "force-promote", false),
     ('\0', "force-check", false),
-    // What they take.
+    // Command arguments.
     ('e', "expired", false),
     ('u', "lifetime", true),
     ('\0', "promoted", false),
@@ -109,7 +109,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "output-to", true),
 ];
 
-/// What was asked on the command line.
+/// The parsed command line.
 #[derive(Debug, Default)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -131,7 +131,7 @@ struct Asked {
     class: Option<String>,
     agent: Option<String>,
     provider: Option<String>,
-    /// `--option NAME=VALUE`, and free words of this form.
+    /// Parameter overrides from `--option NAME=VALUE` and positional `NAME=VALUE` arguments.
     pairs: Vec<(String, String)>,
     level: Option<String>,
     quiet: bool,
@@ -142,12 +142,12 @@ struct Asked {
     all: bool,
 }
 
-/// Which attributes of a resource are meant.
+/// The kind of resource attribute to operate on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     /// Attributes in a set.
     Pairs(Set),
-    /// Those of the element itself.
+    /// Attributes of the resource's XML element.
     Element,
 }
 
@@ -157,7 +157,7 @@ impl Default for Kind {
     }
 }
 
-/// Run it.
+/// Runs `crm_resource`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     match parse(tool, args) {
         Ok(Some(asked)) => {
@@ -166,14 +166,14 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
         Ok(None) => Ok(()),
         Err(failure) => {
-            // Options that can't be read may be about the form, so there is none yet.
+            // Report parse errors as text, since the format option itself may be invalid.
             tool.answer.format = Format::Text;
             Err(failure)
         }
     }
 }
 
-/// Read the command line; nothing is left to do when it asks for help.
+/// Parses the command line. Returns `None` after printing the help or version.
 fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
     let (args, level) = without_level(args);
     let mut options = Options::new(OPTIONS, &args);
@@ -216,7 +216,7 @@ fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
     Ok(Some(asked))
 }
 
-/// `--validate` and `--force-check` may have a level behind an equals sign.
+/// Extracts the optional `=LEVEL` of `--validate` and `--force-check`.
 fn without_level(args: &[String]) -> (Vec<String>, Option<String>) {
     let mut level = None;
     let args = args.iter().map(|word| {
@@ -277,7 +277,7 @@ fn take(asked: &mut Asked, name: &'static str, given: String) -> Result<(), Fail
     Ok(())
 }
 
-/// An agent on the command line stands in for a resource, in what runs agents.
+/// Validates the agent options, which replace a resource in commands that run agents.
 fn check_agent(asked: &Asked) -> Result<(), Failure> {
     let named = asked.class.is_some() || asked.agent.is_some() || asked.provider.is_some();
     if !named {
@@ -339,7 +339,7 @@ fn dispatch(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     }
 }
 
-/// `--list-operations`, of what is not stopped, or `--list-all-operations`.
+/// `--list-operations` (resources that are not stopped) or `--list-all-operations`.
 fn operations(tool: &mut Tool, asked: &Asked, active: bool) -> Result<(), Failure> {
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
@@ -377,18 +377,18 @@ fn forget(tool: &mut Tool, asked: &Asked, refresh: bool) -> Result<(), Failure> 
     let (rsc, node) = (asked.rsc.as_deref(), asked.node.as_deref());
     let forgotten = resource::clean_up(&mut *tool.access, rsc, node, refresh)?;
     match forgotten.text {
-        // A line would not fit into the document.
+        // Plain text would corrupt the XML document.
         Some(text) if !tool.xml() => Ok(writeln!(tool.out, "{}", text.trim_end_matches('\n'))?),
         _ => Ok(()),
     }
 }
 
-/// A failure that nobody saw.
+/// `--fail`: injects a resource failure.
 fn fail(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     resource::fail(&mut *tool.access, asked.need_rsc()?, asked.need_node()?)
 }
 
-/// Take a resource out of the configuration.
+/// Deletes a resource from the configuration.
 fn delete(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let id = asked.need_rsc()?;
     let tag = asked.element_tag.as_deref().ok_or_else(|| {
@@ -398,7 +398,7 @@ fn delete(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let root = tool.access.cib()?.into_root();
     let (element, _) = object::resource(&root, id).ok_or_else(|| no_resource(&root, id))?;
     if !element.is(tag) {
-        // There is no such element, and so nothing to delete, which is what was asked for.
+        // No element of that type exists, so the deletion trivially succeeds.
         if !tool.xml() {
             tool.error(&format!(
                 "'{id}' is a {}, not a {tag}: nothing was deleted",

@@ -1,5 +1,6 @@
-//! `--get-parameter`, `--set-parameter`, `--delete-parameter`: one attribute of a resource, in a set or of the element.
-//! A meta attribute that a clone and its member could both hold is looked for in both, so that one value rules.
+//! `--get-parameter`, `--set-parameter`, `--delete-parameter`: one attribute of a resource, in a
+//! set or on its element. A meta attribute is looked up on both a clone and its child, so that only
+//! one value applies.
 
 use crate::{
     cib::{self, Cib, Command, Op, Target},
@@ -20,7 +21,7 @@ use crate::{
 
 use super::{Asked, Kind, constraints::followers, look::item_list};
 
-/// Show the value in effect.
+/// Prints the effective value.
 pub(super) fn get(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let (id, name) = (asked.need_rsc()?, asked.given.as_str());
     let cib = tool.access.cib()?;
@@ -30,7 +31,7 @@ pub(super) fn get(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let value = match asked.kind {
         Kind::Element => it.element.get(name).map(str::to_owned),
         Kind::Pairs(Set::Params) => {
-            // Parameters may differ from node to node; those where it runs are meant.
+            // Parameters can differ per node; use the node where the resource runs.
             let node = facts.current_node(rsc);
             facts.params(rsc, node).get(name).map(str::to_owned)
         }
@@ -38,7 +39,7 @@ pub(super) fn get(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
         Kind::Pairs(Set::Utilization) => it.utilization.get(name).map(str::to_owned),
     };
     let Some(value) = value else {
-        // Quirk: what is not there is no failure of this tool.
+        // Quirk: a missing attribute is not an error.
         tool.error(&format!("Attribute '{name}' not found for '{}'", it.id));
         return Ok(());
     };
@@ -49,7 +50,7 @@ pub(super) fn get(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Set it.
+/// Sets the attribute.
 pub(super) fn set(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let id = asked.need_rsc()?;
     let value = asked
@@ -85,7 +86,7 @@ pub(super) fn set(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Remove it.
+/// Deletes the attribute.
 pub(super) fn delete(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let id = asked.need_rsc()?;
     let name = asked.given.as_str();
@@ -112,7 +113,7 @@ pub(super) fn delete(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     tool.line(&format!("Deleted '{owner}' option: id={pair} name={name}"))
 }
 
-/// The id in the configuration of a resource or of one of its instances.
+/// Returns the configured id of a resource or clone instance.
 fn xml_id(cib: &Cib, id: &str) -> Result<String, Failure> {
     if object::resource(cib.root(), id).is_some() {
         return Ok(id.to_owned());
@@ -122,7 +123,7 @@ fn xml_id(cib: &Cib, id: &str) -> Result<String, Failure> {
     Ok(facts.rscs[rsc].xml_id.to_string())
 }
 
-/// The pair that the command line means, in a resource.
+/// Finds the nvpair that the command line selects in a resource.
 fn pair<'a>(element: &'a Element, asked: &Asked, kind: Set) -> Option<&'a Element> {
     let mut sets = element.children_named(kind.tag()).filter(|set| {
         asked
@@ -142,7 +143,8 @@ fn pair<'a>(element: &'a Element, asked: &Asked, kind: Set) -> Option<&'a Elemen
     })
 }
 
-/// Whose attribute it is: without `--force`, a meta attribute of a clone or its member is that of whoever has it.
+/// Returns the resource to modify. Without `--force`, a meta attribute of a clone or its child is
+/// changed on whichever has it.
 fn owner(
     tool: &mut Tool,
     cib: &Cib,
@@ -188,7 +190,7 @@ fn owner(
     Ok(id.to_owned())
 }
 
-/// Say so when more than one value could be meant.
+/// Lists the matches if the attribute name is ambiguous.
 fn tell_doubles(tool: &mut Tool, whole: &Element, asked: &Asked, kind: Set) -> Result<(), Failure> {
     let name = &asked.given;
     let sets = whole.descendants().filter(|set| set.is(kind.tag()));
@@ -208,7 +210,7 @@ fn tell_doubles(tool: &mut Tool, whole: &Element, asked: &Asked, kind: Set) -> R
     tool.line("")
 }
 
-/// Write one pair; returns what was changed, for programs.
+/// Writes one nvpair. Returns the change as an XML element.
 fn set_pair(
     tool: &mut Tool,
     root: &Element,
@@ -313,7 +315,7 @@ fn set_on_element(
     }
 }
 
-// Quirk: in a file, an attribute that is written as it is already counts as a change of the configuration.
+// Quirk: in a file, setting an attribute to its current value counts as a configuration change.
 fn write_again(tool: &mut Tool, root: &Element) -> Result<(), Failure> {
     let mut new = root.clone();
     let epoch = root.get("epoch").and_then(text::integer).unwrap_or(0);

@@ -1,4 +1,4 @@
-//! Command lines on a CIB in a file: what is said, and what becomes of the CIB.
+//! Tests of command lines against a CIB file: their output and the resulting CIB.
 
 use crate::{
     cli::{access::File, out::Kept, tools::tool::Answer},
@@ -64,12 +64,12 @@ fn crm_resource_on(cib: &str, line: &str) -> (i32, String, Element) {
 }
 
 #[test]
-fn a_move_replaces_the_wish_before_it() {
+fn move_replaces_previous_move_constraint() {
     let (exit, said, after) = crm_resource("-M -r a -N n2");
     assert_eq!((exit, said.as_str()), (0, ""));
     let wish = after.find_id("cli-prefer-a").unwrap();
     assert_eq!(wish.get("node"), Some("n2"));
-    // One change takes the old wish away, another makes the new one.
+    // One change removes the old constraint, and another adds the new one.
     assert_eq!(after.get("epoch"), Some("3"));
     assert_eq!(crm_resource("-M -r a -N nowhere").0, 105);
     assert_eq!(crm_resource("-M -r m:0 -N n1").0, 2);
@@ -77,7 +77,7 @@ fn a_move_replaces_the_wish_before_it() {
 }
 
 #[test]
-fn a_ban_says_what_it_means() {
+fn ban_prints_warning_unless_quiet() {
     let (exit, said, after) = crm_resource("-B -r c -N n1");
     assert_eq!(exit, 0);
     assert!(
@@ -92,13 +92,13 @@ fn a_ban_says_what_it_means() {
 }
 
 #[test]
-fn only_what_has_expired_is_cleared() {
+fn clear_expired_removes_only_expired_constraints() {
     let (_, said, after) = crm_resource("-U -r b --expired");
     assert_eq!(said, "Removing constraint: cli-ban-b-on-n2\n");
     assert!(after.find_id("b1").is_some());
     let (_, said, _) = crm_resource("-U -r a --expired");
     assert_eq!(said, "");
-    // Whatever it is about, and on one node only if one is named.
+    // Without a resource it covers all of them, limited to one node if given.
     let (_, said, after) = crm_resource("-U --expired");
     assert_eq!(said, "Removing constraint: cli-ban-b-on-n2\n");
     assert!(after.find_id("cli-prefer-a").is_some());
@@ -109,7 +109,7 @@ fn only_what_has_expired_is_cleared() {
 }
 
 #[test]
-fn a_meta_attribute_is_that_of_the_clone() {
+fn meta_attribute_is_set_on_parent_clone() {
     let (_, said, after) = crm_resource("-r m --meta -p is-managed -v false");
     assert!(
         said.starts_with("Performing update of 'is-managed' on 'c', the parent of 'm'"),
@@ -128,7 +128,7 @@ fn a_meta_attribute_is_that_of_the_clone() {
 }
 
 #[test]
-fn followers_get_the_same_value() {
+fn recursive_set_updates_colocated_resources() {
     let (_, said, after) = crm_resource("-r b --meta -p target-role -v Stopped --recursive");
     assert_eq!(said.lines().count(), 2, "{said}");
     for id in [
@@ -140,7 +140,7 @@ fn followers_get_the_same_value() {
 }
 
 #[test]
-fn constraints_go_from_resource_to_resource() {
+fn constraints_include_colocated_resources() {
     let (_, said, _) = crm_resource("-a -r a");
     assert_eq!(
         said,
@@ -151,22 +151,22 @@ fn constraints_go_from_resource_to_resource() {
 }
 
 #[test]
-fn an_attribute_that_is_missing_is_no_failure_but_a_resource_is() {
+fn missing_resource_fails_but_missing_attribute_does_not() {
     assert_eq!(crm_resource("-r a -g nothing").0, 0);
     assert_eq!(crm_resource("-r z -g nothing").0, 105);
     assert_eq!(crm_resource("-W -r z").0, 105);
     assert_eq!(crm_resource("-W").0, 64);
     assert_eq!(crm_resource("-L extra").0, 64);
-    // There is no such group, which is how it shall be.
+    // No such group exists, so the deletion trivially succeeds.
     let (exit, _, configuration) = crm_resource("-D -r a -t group");
     assert_eq!(exit, 0);
     assert!(configuration.find_id("a").is_some());
-    // It is still needed by a constraint.
+    // A constraint still references it.
     assert_ne!(crm_resource("-D -r a -t primitive").0, 0);
 }
 
 #[test]
-fn what_cannot_be_read_has_no_form_yet() {
+fn parse_errors_are_not_reported_as_xml() {
     let (exit, said, _) = crm_resource("--output-as=xml --list-options=nonsense");
     assert_eq!((exit, said.as_str()), (64, ""));
     let (_, said, _) = crm_resource("--output-as=xml -W -r a");
@@ -177,14 +177,14 @@ fn what_cannot_be_read_has_no_form_yet() {
 }
 
 #[test]
-fn instances_are_told_from_the_last_to_the_first_and_moved_from_where_one_is() {
+fn locate_reverses_instances_and_ban_needs_one_node() {
     let running = running();
     let (_, said, _) = crm_resource_on(&running, "-W -r c");
     assert_eq!(
         said,
         "resource c is running on: n2\nresource c is running on: n1\n"
     );
-    // The name that instances share means the first one where there must be one.
+    // Where a single instance is required, the shared name selects the first.
     let (exit, _, configuration) = crm_resource_on(&running, "-B -r m");
     assert_eq!(exit, 0);
     assert!(configuration.find_id("cli-ban-m-on-n1").is_some());

@@ -1,4 +1,4 @@
-//! `--why`: what keeps resources from running, as far as the configuration says so.
+//! `--why`: configuration settings that keep resources from running.
 
 use crate::{
     cli::{
@@ -14,7 +14,7 @@ use crate::{
 
 use super::Asked;
 
-/// Show it: for one resource, for all on a node, or for all.
+/// Prints the reasons for one resource, for all on a node, or for all.
 pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);
@@ -61,7 +61,7 @@ pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What runs on a node, in the order of its history.
+/// Returns the resources running on a node, in history order.
 fn on_node(facts: &Facts, node: NodeIdx) -> Vec<RscIdx> {
     let here = facts.history.iter().filter(|entry| entry.node == node);
     let order: Vec<RscIdx> = here.filter_map(|entry| entry.rsc).collect();
@@ -94,7 +94,7 @@ fn sentence(facts: &Facts, id: &str, running: bool, node: Option<NodeIdx>) -> St
     format!("Resource {id} is {not}running{host}")
 }
 
-/// What the configuration says about the whole that the resource is part of.
+/// Reports the settings of the resource's top-level parent that restrict it.
 fn check(
     tool: &mut Tool,
     facts: &Facts,

@@ -1,4 +1,5 @@
-//! Lines of addresses, routes and rules, which are words of `ip address`, `ip route` and `ip rule`.
+//! Reads address, route and rule lines, which use the syntax of `ip address`, `ip route` and
+//! `ip rule`.
 
 use std::net::IpAddr;
 
@@ -6,7 +7,7 @@ use crate::blocks::Item;
 use crate::cli::import::draft::Draft;
 use crate::cli::import::keepalived::model::{Address, Instance, Path};
 
-/// One address.
+/// Reads one address.
 pub(super) fn address(
     line: &Item,
     is_excluded: bool,
@@ -34,7 +35,7 @@ pub(super) fn address(
     let mut address = Address {
         at: line.at.clone(),
         ip,
-        // Without a length it is a host's address alone.
+        // Without a prefix length, it is a host address.
         prefix: prefix.unwrap_or(most),
         dev: None,
         label: None,
@@ -113,13 +114,13 @@ pub(super) fn address(
     }
 }
 
-/// One route or rule.
+/// Reads one route or rule.
 pub(super) fn path(line: &Item, parameter: &'static str, it: &mut Instance, draft: &mut Draft) {
     let mut words: Vec<&str> = Vec::new();
     let mut all = line.words.iter().map(String::as_str).peekable();
     while let Some(word) = all.next() {
         match word {
-            // keepalived's own words: `gw` is `via`, and what is tracked is for the monitor.
+            // keepalived-specific keywords: `gw` means `via`, and tracking is left to the monitor.
             "gw" if parameter == "routes" => words.push("via"),
             "no_track" => {
                 draft.not_needed(&line.at, word, "the monitor looks at the routes as a whole");

@@ -1,5 +1,5 @@
-//! What a file says once for all virtual servers: connections that directors share, timeouts, the certificate of checks, and who reads
-//! what changes.
+//! Settings common to all virtual servers: connection sync between directors, timeouts, the client
+//! certificate for checks, and notification FIFOs.
 
 use crate::balance::global;
 use crate::blocks::Item;
@@ -9,7 +9,7 @@ use crate::cli::import::note::Broken;
 
 use super::{block, first, ignored, value};
 
-/// Lines of `global_defs`; whether it was one of these.
+/// Handles the LVS keywords of `global_defs`. Returns whether the line was one.
 pub(super) fn read(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<bool, Broken> {
     let (at, text) = (&line.at, line.text());
     match first(line) {
@@ -43,7 +43,7 @@ pub(super) fn read(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Res
     Ok(true)
 }
 
-/// Virtual servers write to this pipe, too.
+/// Adds a FIFO that virtual servers write to.
 pub(super) fn told(globals: &mut Globals, pipe: &str) {
     let pipes = globals.balancing.entry("fifo").or_default();
     if !pipes.split(' ').any(|known| known == pipe) {
@@ -51,7 +51,8 @@ pub(super) fn told(globals: &mut Globals, pipe: &str) {
     }
 }
 
-/// `lvs_sync_daemon INTERFACE [[inst] INSTANCE] [id N] ...`. Here the role follows the address of each virtual server.
+/// Reads `lvs_sync_daemon INTERFACE [[inst] INSTANCE] [id N] ...`. In Systole, the sync role
+/// follows each virtual server's address.
 fn sync(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<(), Broken> {
     let interface = value(line)?;
     let rest: Vec<&str> = line.words[2..].iter().map(String::as_str).collect();
@@ -88,7 +89,7 @@ pub(super) fn of_instance(item: &Item, globals: &mut Globals) {
     }
 }
 
-/// Without an id of its own it is the router id of the instance that it follows.
+/// Defaults the sync id to the router id of the tracked instance.
 pub(super) fn sync_id(host: &mut Host) {
     let name = host.globals.sync_instance.as_ref();
     let instance = host.instances.iter().find(|it| Some(&it.name) == name);
@@ -101,7 +102,7 @@ pub(super) fn sync_id(host: &mut Host) {
     }
 }
 
-/// The block `SSL`: who checks are, for servers that ask.
+/// Reads the `SSL` block: the client certificate that checks present to servers that request one.
 pub(super) fn ssl(item: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<(), Broken> {
     let mut words = Vec::new();
     for line in block(item)? {

@@ -1,4 +1,5 @@
-//! `global_defs`: mail, names, what holds for all instances and virtual servers, and what is about the program keepalived itself.
+//! Reads `global_defs`: mail, names, defaults for instances and virtual servers, and keepalived's
+//! process settings.
 
 use crate::blocks::Item;
 use crate::cli::import::draft::Draft;
@@ -7,7 +8,7 @@ use crate::cli::import::note::Broken;
 
 use super::{ABOUT_KEEPALIVED, common, instance, is_on, notify, seconds, value};
 
-/// What follows from a word: nothing, for this reason.
+/// Keywords that only affect the keepalived process and need no conversion.
 const ABOUT_PROCESSES: &[&str] = &[
     "process_names",
     "process_name",
@@ -31,7 +32,7 @@ const ABOUT_PROCESSES: &[&str] = &[
     "instance",
 ];
 
-/// Words that each of the processes of keepalived has for itself.
+/// Keywords that exist once per keepalived process, with a prefix.
 const OF_EACH_PROCESS: &[&str] = &[
     "process_name",
     "priority",
@@ -78,7 +79,7 @@ pub(super) fn read(lines: &[Item], host: &mut Host, draft: &mut Draft) -> Result
     Ok(())
 }
 
-/// Words about mail; whether it was one.
+/// Handles mail keywords. Returns whether the line was one.
 fn mail(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<bool, Broken> {
     let (parameter, text) = match super::first(line) {
         "notification_email" => {
@@ -111,7 +112,7 @@ fn mail(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<bool, B
             ("email_server", host + &port)
         }
         "smtp_helo_name" => ("email_helo", value(line)?.to_owned()),
-        // The second is a slip that stands in many files; what it means is plain.
+        // The second spelling is a typo found in many files.
         "smtp_connect_timeout" | "stmp_connect_timeout" => match seconds(line, draft) {
             Some(seconds) => ("email_timeout", seconds),
             None => return Ok(true),

@@ -1,4 +1,5 @@
-//! `vrrp_instance` and `vrrp_sync_group`. Words about the protocol are kept for a speaker, which only a mixed pair has.
+//! Reads `vrrp_instance` and `vrrp_sync_group`. Protocol keywords are kept for the VRRP speaker,
+//! which exists only in mixed mode.
 
 use crate::blocks::Item;
 use crate::cli::import::draft::Draft;
@@ -10,7 +11,7 @@ use super::{
     seconds, track, unknown, value,
 };
 
-/// `vrrp_instance`.
+/// Reads a `vrrp_instance`.
 pub(super) fn instance(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> {
     let name = name(item)?;
     if let Some(known) = host.instances.iter().find(|known| known.name == name) {
@@ -30,14 +31,14 @@ pub(super) fn instance(item: &Item, host: &mut Host, draft: &mut Draft) -> Resul
     Ok(())
 }
 
-/// Why a word about the protocol is not needed where nobody speaks it.
+/// The reason for omitting protocol keywords when VRRP is not used.
 const NOT_SPOKEN: &str = "it is about the VRRP protocol, which is not spoken";
 const FOUND: &str =
     "nodes find each other by the addresses they joined with (systole join --address)";
 const TLS: &str = "nodes speak mutual TLS only, with a certificate of their own each";
 const LEASES: &str = "a lost node is noticed after 0.35 s; profile = \"fast\" or \"wan\" in /etc/systole/systole.toml changes that";
 
-/// What a speaker is told, or why nobody is.
+/// Notes the speaker parameter that a line became or, outside mixed mode, why it is not needed.
 fn tell(line: &Item, host: &Host, parameter: &str, why_not: &str, draft: &mut Draft) {
     match host.is_mixed {
         true => draft.became(
@@ -49,7 +50,7 @@ fn tell(line: &Item, host: &Host, parameter: &str, why_not: &str, draft: &mut Dr
     }
 }
 
-/// Words that speakers take, here and in `global_defs`; whether it was one.
+/// Handles speaker keywords, in an instance or in `global_defs`. Returns whether the line was one.
 pub(super) fn spoken(
     line: &Item,
     host: &Host,
@@ -87,7 +88,7 @@ pub(super) fn spoken(
             ("source", Some(value(line)?.to_owned()), FOUND)
         }
         "mcast_dst_ip" => ("group", Some(value(line)?.to_owned()), FOUND),
-        // Of the group of all instances each takes that of its IP version.
+        // Each instance uses the global multicast group of its IP version.
         "mcast_group4" => ("group4", Some(value(line)?.to_owned()), FOUND),
         "mcast_group6" => ("group6", Some(value(line)?.to_owned()), FOUND),
         "unicast_ttl" => (
@@ -96,7 +97,7 @@ pub(super) fn spoken(
             FOUND,
         ),
         "check_unicast_src" | "unicast_fault_no_peer" => {
-            // A speaker with peers hears nobody else, and says so if it has none.
+            // A speaker with peers ignores other senders, and reports it if it has no peers.
             let why = "other speakers than its peers are not obeyed";
             draft.not_needed(
                 &line.at,
@@ -146,7 +147,7 @@ fn instance_line(
         return Ok(());
     }
     match word {
-        // What these lead to is known when all hosts are.
+        // The effect of these is known only after all hosts have been read.
         "state" => it.state = Some((line.at.clone(), value(line)? == "MASTER")),
         "nopreempt" => it.nopreempt = Some(line.at.clone()),
         "preempt_delay" => {
@@ -160,7 +161,7 @@ fn instance_line(
             draft.became(&line.at, text, format!("params nic={nic} of the addresses without a dev"));
         }
         "priority" => {
-            // Who has the addresses is not guessed.
+            // An invalid priority is an error: address ownership must not be guessed.
             let good = value(line)?.parse().ok().filter(|number| (0..=255).contains(number));
             let Some(priority) = good else {
                 let text = format!("{:?} is no number from 0 to 255", value(line)?);
@@ -185,10 +186,10 @@ fn instance_line(
             }
             tell(line, host, "auth_type and auth_pass", TLS, draft);
         }
-        // Files of before have them without a block.
+        // Older files have these outside a block.
         "auth_type" | "auth_pass" => {
             authentication(line, it, draft)?;
-            // What is said of a password does not say it.
+            // Keep the password out of the note.
             let what = Item { words: vec![word.to_owned()], ..line.clone() };
             tell(&what, host, word, TLS, draft);
         }
@@ -272,10 +273,10 @@ fn authentication(line: &Item, it: &mut Instance, draft: &mut Draft) -> Result<(
     Ok(())
 }
 
-/// The speakers that are written to.
+/// Reads the unicast peers.
 fn peers(line: &Item, host: &Host, it: &mut Instance, draft: &mut Draft) -> Result<(), Broken> {
     let mut peers = Vec::new();
-    // Files of before have one on a line.
+    // Older files have one peer per line, without a block.
     let alone = (line.block.is_none() && line.words.len() > 1).then(|| Item {
         words: line.words[1..].to_vec(),
         ..line.clone()
@@ -312,7 +313,7 @@ fn peers(line: &Item, host: &Host, it: &mut Instance, draft: &mut Draft) -> Resu
     Ok(())
 }
 
-/// `vrrp_sync_group`.
+/// Reads a `vrrp_sync_group`.
 pub(super) fn sync_group(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> {
     let name = name(item)?;
     let mut group = SyncGroup {

@@ -1,4 +1,4 @@
-//! Programs that are called when something changes, as whom they run, and mail about it.
+//! Reads notification scripts, the users they run as, and mail settings.
 
 use crate::blocks::Item;
 use crate::cli::import::draft::Draft;
@@ -7,7 +7,7 @@ use crate::cli::import::note::Broken;
 
 use super::{first, is_on, value};
 
-/// A user, or a user and a group, as our agents take them.
+/// Formats a user and optional group as the built-in agents expect them.
 pub(super) fn user(words: &[String]) -> Option<String> {
     match words {
         [] => None,
@@ -16,7 +16,7 @@ pub(super) fn user(words: &[String]) -> Option<String> {
     }
 }
 
-/// Lines of notifications; whether it was one.
+/// Handles notification keywords. Returns whether the line was one.
 pub(super) fn notified(
     line: &Item,
     host: &Host,
@@ -79,11 +79,13 @@ pub(super) fn notified(
     Ok(true)
 }
 
-/// The program with its words, and what says as whom it runs: it stands behind a program in quotes, or without words.
+/// Returns the command with its arguments, and the user and group, which follow a quoted command or
+/// one without arguments.
 fn command<'l>(line: &'l Item, draft: &mut Draft) -> Result<(String, &'l [String]), Broken> {
     let program = value(line)?;
     let rest = &line.words[2..];
-    // `notify_master /etc/keepalived/notify.sh master`, as many have it, makes a user of the word, who is rarely there.
+    // In the common `notify_master /etc/keepalived/notify.sh master`, keepalived treats the
+    // argument as a user, which rarely exists.
     let is_state = |word: &String| {
         let word = word.to_ascii_lowercase();
         matches!(word.as_str(), "master" | "backup" | "fault" | "stop")

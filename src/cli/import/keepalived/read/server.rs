@@ -1,5 +1,5 @@
-//! `virtual_server`: its address, and the words in its block, which the agent reads as keepalived does. Only what stands
-//! elsewhere in the file, or has another name today, is changed.
+//! Reads `virtual_server`: its address and its block, which the agent parses as keepalived does.
+//! Only references to other parts of the file and renamed keywords are changed.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,15 +12,15 @@ use crate::cli::import::note::Broken;
 
 use super::{block, first, ignored, is_on, track};
 
-/// Addresses that one range may stand for.
+/// Maximum number of addresses in a range.
 const RANGE: u128 = 256;
 
-/// What a virtual server of a group is called here.
+/// Returns the resource name for a virtual server group.
 pub(super) fn group_name(name: &str) -> String {
     format!("vs-{name}")
 }
 
-/// `virtual_server`. All blocks of the file are given, since a group may stand anywhere.
+/// Reads a `virtual_server`. Takes all blocks of the file, since its group may be defined anywhere.
 pub(super) fn server(
     item: &Item,
     all: &[Item],
@@ -87,7 +87,7 @@ pub(super) fn server(
     Ok(())
 }
 
-/// What clients connect to.
+/// The endpoints that clients connect to.
 #[derive(Default)]
 struct Fronts {
     texts: Vec<String>,
@@ -95,7 +95,7 @@ struct Fronts {
 }
 
 impl Fronts {
-    /// `ADDRESS [PORT]`, `fwmark N`, and in groups ranges of addresses.
+    /// Adds `ADDRESS [PORT]`, `fwmark N` or, in groups, an address range.
     fn add(&mut self, line: &Item, words: &[String], draft: &mut Draft) {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let port = |text: &str| text.parse::<u16>().is_ok();
@@ -128,7 +128,7 @@ impl Fronts {
     }
 }
 
-/// Why a range is not written out.
+/// Why a range cannot be expanded.
 enum Range {
     Unreadable,
     TooLong,
@@ -145,7 +145,7 @@ fn addresses(text: &str) -> Result<Vec<IpAddr>, Range> {
         let from = parse(from)?;
         let last = match to.parse::<IpAddr>() {
             Ok(to) => number(to),
-            // The last part alone: decimal in IPv4, hexadecimal in IPv6.
+            // Only the last part is given: decimal in IPv4, hexadecimal in IPv6.
             Err(_) => {
                 let (radix, bits) = if from.is_ipv4() { (10, 8) } else { (16, 16) };
                 let part = u128::from_str_radix(to, radix).map_err(|_| Range::Unreadable)?;
@@ -174,7 +174,8 @@ fn addresses(text: &str) -> Result<Vec<IpAddr>, Range> {
     Ok((0..count).map(|more| at(from + more)).collect())
 }
 
-/// The lines of a block, with names of today, and without what is elsewhere here.
+/// Returns the lines of a block with current keyword names, omitting settings that are handled
+/// elsewhere.
 fn lines(block: &[Item], host: &Host, mails: &mut bool, draft: &mut Draft) -> Vec<Item> {
     let mut out = Vec::new();
     for line in block {
@@ -247,8 +248,8 @@ fn lines(block: &[Item], host: &Host, mails: &mut bool, draft: &mut Draft) -> Ve
     out
 }
 
-/// What the agent takes of a block. keepalived warns of a line that it can't use, and runs; the agent refuses all, and the
-/// address would wait for it. So such lines are left out here, with what is wrong with them.
+/// Removes and reports the lines that the agent rejects. keepalived warns about an invalid line and
+/// continues, but the agent would reject the whole block, which would block the address.
 fn taken(
     item: &Item,
     address: &str,
@@ -256,7 +257,7 @@ fn taken(
     draft: &mut Draft,
 ) -> Option<Vec<Item>> {
     loop {
-        // What is wrong with the block as a whole is said at the first line.
+        // Errors about the whole block are reported at the first line.
         let mut text = "\n".to_owned();
         let mut paths = vec![Vec::new()];
         on_lines(&config, &mut Vec::new(), &mut text, &mut paths);
@@ -284,7 +285,7 @@ fn taken(
     }
 }
 
-/// Each on a line of its own, and where it stands in the blocks.
+/// Writes one item per line and records each line's path in the block tree.
 fn on_lines(lines: &[Item], path: &mut Vec<usize>, text: &mut String, paths: &mut Vec<Vec<usize>>) {
     for (at, line) in lines.iter().enumerate() {
         path.push(at);
@@ -309,7 +310,7 @@ fn remove(lines: &mut Vec<Item>, path: &[usize]) -> Option<Item> {
     }
 }
 
-/// Lines as the parameter `config` has them.
+/// Formats lines as the value of the `config` parameter.
 pub(in crate::cli::import::keepalived) fn text(lines: &[Item]) -> String {
     let one = |line: &Item| {
         let words = words(line);

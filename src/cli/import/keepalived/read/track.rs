@@ -1,4 +1,5 @@
-//! What is looked at: scripts, processes, numbers in files, interfaces; and the lines that name them.
+//! Reads tracked checks (scripts, processes, files and interfaces) and the lines that reference
+//! them.
 
 use crate::blocks::Item;
 use crate::cli::import::draft::Draft;
@@ -7,11 +8,11 @@ use crate::cli::import::note::Broken;
 
 use super::{block, first, ignored, name, notify, number, number_of, seconds, unknown, value};
 
-/// What there is in place of BFD.
+/// The suggested alternative to BFD.
 pub(super) const WITHOUT_BFD: &str = "BFD is not spoken here: a lost node is noticed in a fraction of a second by its \
      lease; for a lost path use ocf:pacemaker:ping with a location rule";
 
-/// What a weight may be; keepalived takes one more for files and processes.
+/// The valid weight range; keepalived allows one more for files and processes.
 const WEIGHT: (i32, i32) = (-254, 254);
 
 /// `weight N [reverse]`.
@@ -27,7 +28,7 @@ fn weight(
     Some("the score of location rules about it")
 }
 
-/// Keep it, unless the name is taken.
+/// Stores a check unless its name is already taken.
 fn keep(item: &Item, script: Script, host: &mut Host, draft: &mut Draft) {
     match host.script(&script.test) {
         Some(known) => {
@@ -53,7 +54,7 @@ fn new(item: &Item, test: Test, weight: i32) -> Script {
     }
 }
 
-/// `vrrp_script`.
+/// Reads a `vrrp_script`.
 pub(super) fn script(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> {
     let name = name(item)?.to_owned();
     let resource = format!("check-{name}");
@@ -117,7 +118,7 @@ pub(super) fn script(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<
     Ok(())
 }
 
-/// `vrrp_track_process`.
+/// Reads a `vrrp_track_process`.
 pub(super) fn process(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> {
     let name = name(item)?.to_owned();
     let resource = format!("process-{name}");
@@ -161,7 +162,7 @@ pub(super) fn process(item: &Item, host: &mut Host, draft: &mut Draft) -> Result
                 value(line)?;
                 weight(line, &mut script, WEIGHT, draft)
             }
-            // It is looked each second, so that many answers in a row take as long.
+            // The check runs once per second, so this many consecutive results equal the delay.
             word @ ("delay" | "fork_delay" | "terminate_delay") => seconds(line, draft).map(|s| {
                 let row = s.parse::<f64>().unwrap_or(0.0).ceil() as u32 + 1;
                 if word != "terminate_delay" {
@@ -190,10 +191,10 @@ pub(super) fn process(item: &Item, host: &mut Host, draft: &mut Draft) -> Result
     Ok(())
 }
 
-/// Which processes there must be.
+/// The processes that must be running.
 struct Wanted {
     words: Vec<String>,
-    /// What may follow the words, if others may.
+    /// Pattern suffix for further arguments, if they are allowed.
     partly: Option<&'static str>,
     is_whole: bool,
     least: u32,
@@ -213,7 +214,7 @@ impl Default for Wanted {
 }
 
 impl Wanted {
-    /// The command that says whether they are there.
+    /// Builds the command that checks for the processes.
     fn command(&self) -> String {
         let is_plain = !self.is_whole && self.partly.is_none() && self.words.len() == 1;
         let name = &self.words[0];
@@ -221,8 +222,9 @@ impl Wanted {
         {
             return format!("pidof {name}");
         }
-        // Others may follow only where that is said.
-        // The kernel keeps 15 characters of a name, and without -f only those are compared.
+        // Further arguments are allowed only if configured.
+        // The kernel truncates process names to 15 characters, and without -f only those are
+        // compared.
         let most = if is_plain { 15 } else { usize::MAX };
         let text: String = self.words.join(" ").chars().take(most).collect();
         let pattern = format!("^{}{}", escaped(&text), self.partly.unwrap_or("$"));
@@ -235,14 +237,14 @@ impl Wanted {
             .map_or(String::new(), |most| format!(" -a $n -le {most}"));
         format!(
             "sh -c 'n=$(pgrep {how} -- \"$1\"); test $n -ge {}{most}' sh {}",
-            // None at all may be what is wanted.
+            // The requirement may be that no process runs.
             if self.most == Some(0) { 0 } else { self.least },
             in_quotes(&pattern)
         )
     }
 }
 
-/// Text for an expression that means itself.
+/// Escapes text for use in a regular expression.
 fn escaped(text: &str) -> String {
     let mut out = String::new();
     for c in text.chars() {
@@ -254,13 +256,13 @@ fn escaped(text: &str) -> String {
     out
 }
 
-/// One word for `xargs`, which knows no way to write a quote within its own kind.
+/// Quotes one argument for `xargs`, which cannot escape a quote inside quotes of the same kind.
 fn in_quotes(text: &str) -> String {
     let parts: Vec<String> = text.split('\'').map(|part| format!("'{part}'")).collect();
     parts.join("\"'\"")
 }
 
-/// `track_file`.
+/// Reads a `track_file`.
 pub(super) fn file(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> {
     let name = name(item)?.to_owned();
     let resource = format!("file-{name}");
@@ -304,7 +306,7 @@ pub(super) fn file(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<()
     Ok(())
 }
 
-/// Whether this is a line that names what is looked at.
+/// Whether the keyword starts a block of tracked checks.
 pub(super) fn is_tracking(word: &str) -> bool {
     matches!(
         word,
@@ -312,7 +314,7 @@ pub(super) fn is_tracking(word: &str) -> bool {
     )
 }
 
-/// What an instance or a group looks at.
+/// Reads the checks that an instance or group tracks.
 pub(super) fn tracks(
     item: &Item,
     host: &Host,
@@ -363,7 +365,7 @@ pub(super) fn tracks(
             }
         }
         if let Test::File(_, factor) = &mut track.test {
-            // The number itself is what counts, so weight and sense are in it.
+            // The file's number is used directly, so the factor includes weight and sign.
             *factor = if track.reverse {
                 -track.weight
             } else {

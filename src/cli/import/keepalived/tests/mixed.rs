@@ -1,4 +1,4 @@
-//! One machine still runs keepalived, and then none.
+//! Tests of mixed mode, in which a host still runs keepalived, and of the switch out of it.
 
 use super::*;
 use crate::language::Document;
@@ -48,7 +48,7 @@ fn read(is_mixed: bool) -> crate::cli::import::Import {
 }
 
 #[test]
-fn the_cluster_speaks_with_keepalived() {
+fn mixed_mode_creates_vrrp_speaker() {
     let read = read(true);
     let text = text(&read).replace(['\\', '\n', '\t'], " ");
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -68,7 +68,7 @@ fn the_cluster_speaks_with_keepalived() {
     assert_eq!(told(&read, "--mixed"), ["5 no equivalent"]);
 }
 
-/// The machine that changes sides first keeps its place in the election.
+/// The host that migrates first keeps its priority in the VRRP election.
 #[test]
 fn the_cluster_has_one_priority() {
     let priority = |here: &str, more: &str| {
@@ -95,9 +95,9 @@ fn the_cluster_has_one_priority() {
     assert_eq!(priority("b", "weight -30 reverse"), "100 130");
 }
 
-/// keepalived would not hear a speaker that says something else.
+/// keepalived drops adverts from a speaker with different settings.
 #[test]
-fn hosts_that_disagree_are_told() {
+fn reports_mismatched_vrrp_settings() {
     let around = Surroundings {
         is_mixed: true,
         ..around()
@@ -111,9 +111,9 @@ fn hosts_that_disagree_are_told() {
     );
 }
 
-/// What belongs together changes together, and says so in the name of the group.
+/// Members of a sync group change state together and notify under the group's name.
 #[test]
-fn speakers_of_a_group_change_together() {
+fn sync_group_speakers_change_state_together() {
     let conf = "global_defs {\n vrrp_startup_delay 4.5\n}\nvrrp_sync_group G {\n group {\n  in\n  out\n }\n notify /bin/told\n}\n\
                 vrrp_instance in {\n interface eth0\n virtual_router_id 1\n no_accept\n virtual_ipaddress {\n 10.0.0.1/8\n }\n notify_master /bin/in\n}\n\
                 vrrp_instance out {\n interface eth1\n virtual_router_id 2\n use_vmac\n virtual_ipaddress {\n 10.1.0.1/16\n }\n notify_fault /bin/x\n}\n";
@@ -137,9 +137,9 @@ fn speakers_of_a_group_change_together() {
     assert_eq!(told(&read, "on_fault"), ["27 no equivalent"]);
 }
 
-/// The configuration after one import, and then another: who had the addresses stops before the others start.
+/// After a second import, the previous owner of the addresses stops before the new one starts.
 #[test]
-fn addresses_change_hands_both_ways() {
+fn addresses_are_handed_over_in_both_directions() {
     let mut document = Document::new(Element::new("configuration"));
     let stopped = |document: &Document| {
         let ids = ["V-vrrp", "V-vrrp-routes", "V"].into_iter();
@@ -171,7 +171,7 @@ fn addresses_change_hands_both_ways() {
 }
 
 #[test]
-fn a_cib_speaks_no_vrrp() {
+fn rejects_mixed_mode_without_keepalived_file() {
     let around = Surroundings {
         is_mixed: true,
         ..around()

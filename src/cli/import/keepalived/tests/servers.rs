@@ -1,4 +1,4 @@
-//! Virtual servers.
+//! Tests of the virtual server import.
 
 use super::*;
 
@@ -17,7 +17,7 @@ fn server(blocks: &str) -> (String, crate::cli::import::Import) {
 }
 
 #[test]
-fn its_words_are_passed_on() {
+fn virtual_server_settings_are_passed_to_agent() {
     let (text, read) = server(
         "track_file load {\n file /run/load\n weight 3\n}\nvirtual_server 10.0.0.1 80 {\n lb_algo wrr\n lb_kind DR\n nat_mask 255.0.0.0\n protocol TCP\n smtp_alert\n \
          real_server 10.0.0.2 80\n {\n notify_down \"/bin/x 'a; b' #1\"\n TCP_CHECK {\n }\n HTTP_GET {\n url {\n path /\n digest 9b3a0c85a887a256d6939da88aabd8cd\n }\n nb_get_retry 3\n }\n \
@@ -37,9 +37,9 @@ fn its_words_are_passed_on() {
     assert_eq!(told(&read, "lb_algo"), ["6 became"]);
 }
 
-/// What is written is what the agent's own reader finds.
+/// The agent's parser reads back exactly what the importer wrote.
 #[test]
-fn the_agent_reads_what_was_meant() {
+fn config_round_trips_through_agent_parser() {
     let conf = "virtual_server 10.0.0.1 80 {\n quorum_up \"/bin/x \\\"a; b\\\" #1 {\"\n real_server 10.0.0.2 80 {\n weight 3\n }\n ops\n}\n";
     let read = imported(&[of(Some("n"), "k.conf", &format!("{conf}{VIP}"))]);
     let config = read
@@ -69,7 +69,7 @@ fn the_agent_reads_what_was_meant() {
 }
 
 #[test]
-fn groups_are_written_out() {
+fn server_groups_are_expanded() {
     let (text, read) = server(
         "virtual_server_group G {\n 10.0.0.1-3 80\n 10.0.0.8/31 81\n fwmark 7\n 10.0.0.0/8 80\n}\nvirtual_server group G {\n protocol TCP\n real_server 10.9.0.1 80 {\n }\n}\n",
     );
@@ -112,7 +112,7 @@ fn each_host_has_its_own_servers() {
 }
 
 #[test]
-fn what_is_said_for_all_is_a_parameter_of_each() {
+fn global_settings_become_parameters_of_each_server() {
     let instance = "vrrp_instance W {\n virtual_router_id 51\n}\n";
     let (text, read) = server(&format!(
         "global_defs {{\n lvs_sync_daemon eth1 W maxlen 1400\n lvs_timeouts tcp 900 udp 30\n notify_fifo /run/all\n \
@@ -144,9 +144,9 @@ fn what_is_said_for_all_is_a_parameter_of_each() {
     );
 }
 
-/// keepalived runs without what it can't use, and so does what is made of its file.
+/// keepalived ignores invalid lines, and so does the imported configuration.
 #[test]
-fn what_the_agent_refuses_is_left_out() {
+fn omits_lines_that_agent_rejects() {
     let (text, read) = server(
         "virtual_server 10.0.0.1 80 {\n protocol TCP\n quorum 9\n frob 1\n real_server 10.0.0.2 80 {\n weight much\n TCP_CHECK {\n connect_port 81\n frob 2\n }\n }\n \
          real_server host.example 80 {\n weight 1\n }\n}\nvirtual_server 10.0.0.1 81 {\n protocol TCP\n}\n",

@@ -1,4 +1,4 @@
-//! Processes, numbers in files, delays, and programs that are told.
+//! Tests of tracked processes and files, preemption delays and notification scripts.
 
 use super::*;
 
@@ -16,7 +16,7 @@ fn has(text: &str, lines: &[&str]) {
 }
 
 #[test]
-fn a_process_is_looked_for() {
+fn tracked_process_becomes_check_command() {
     let command = |lines: &str| {
         let block = format!("vrrp_track_process p {{\n{lines}\n}}\n");
         let text = one(&block, "track_process {\n p\n }");
@@ -57,7 +57,7 @@ fn a_process_is_looked_for() {
 }
 
 #[test]
-fn a_number_in_a_file_is_added() {
+fn tracked_file_value_is_added_to_score() {
     let file = "track_file f {\n file \"/run/a b\"\n weight 2\n init_file 5\n}\n";
     let text = one(file, "track_file {\n f\n }");
     has(
@@ -75,7 +75,7 @@ fn a_number_in_a_file_is_added() {
 }
 
 #[test]
-fn who_comes_back_waits() {
+fn preempt_delay_postpones_failback() {
     let (text, read) = two("state BACKUP\n@a preempt_delay 35\n");
     has(
         &text,
@@ -94,7 +94,7 @@ fn who_comes_back_waits() {
 }
 
 #[test]
-fn programs_run_as_their_users() {
+fn scripts_run_as_configured_user() {
     let user = |lines: &str| one("global_defs {\n script_user web www\n}\n", lines);
     has(
         &user("notify_master \"/bin/a b\""),
@@ -112,7 +112,7 @@ fn programs_run_as_their_users() {
             "on_backup=\"runuser -u web -g www -- /bin/b\"",
         ],
     );
-    // The word of a state is no user, whatever keepalived makes of it.
+    // A state name is an argument, although keepalived treats it as a user.
     has(
         &user("notify_backup /bin/a backup"),
         &["on_backup=\"/bin/a backup\""],
@@ -120,7 +120,7 @@ fn programs_run_as_their_users() {
 }
 
 #[test]
-fn a_pipe_has_its_reader() {
+fn notify_fifo_gets_reader_resource() {
     let text = one(
         "global_defs {\n notify_fifo /run/k\n notify_fifo_script \"/bin/read x\"\n}\n",
         "priority 120",
@@ -136,7 +136,7 @@ fn a_pipe_has_its_reader() {
 }
 
 #[test]
-fn mail_has_keepalived_s_subjects() {
+fn mail_uses_keepalived_subjects() {
     let text = one(
         "global_defs {\n notification_email {\n a@example.com\n }\n smtp_server ::1 2525\n stmp_connect_timeout 5\n smtp_helo_name lb\n}\n",
         "",
@@ -150,7 +150,7 @@ fn mail_has_keepalived_s_subjects() {
 }
 
 #[test]
-fn two_machines_need_a_third() {
+fn two_hosts_need_a_witness() {
     let (_, read) = two("");
     assert!(
         read.steps[0].starts_with("systole token --role witness"),

@@ -1,4 +1,4 @@
-//! Every word that keepalived knows has an answer, and none is left out silently.
+//! Checks that every keepalived keyword gets a note and none is dropped silently.
 
 use std::collections::BTreeSet;
 
@@ -73,16 +73,16 @@ debug 1; notify_master /bin/a; notify_backup /bin/a; notify_fault /bin/a; notify
 notify_master_rx_lower_pri /bin/a; notify /bin/a; notify_priority_changes; smtp_alert; kernel_rx_buf_size 9; linkbeat_use_polling;
 lvs_sync_daemon_interface eth0; vrrp_unicast_bind 10.0.0.3; vrrp_unicast_peer 10.0.0.4; v3_checksum_as_v2";
 
-/// Each word on a line of its own.
+/// Puts each keyword on its own line.
 fn lines(text: &str) -> String {
     text.replace(';', "\n")
 }
 
-/// Words that other lines explain, as what they are for is known only when all of the file is.
+/// Keywords that are reported on other lines, because their effect depends on the whole file.
 const TOLD_ELSEWHERE: &[&str] = &["preempt"];
 
 #[test]
-fn every_word_is_known() {
+fn every_keyword_is_recognized() {
     let conf = format!(
         "global_defs {{\n{}\n}}\nvrrp_instance A {{\n{}\n}}\n{TOP}",
         lines(GLOBAL),
@@ -116,7 +116,7 @@ fn every_word_is_known() {
 }
 
 #[test]
-fn what_is_no_word_is_said_to_be_none() {
+fn reports_unknown_keywords() {
     let conf = "frob 1\nglobal_defs {\n frob 2\n}\nvrrp_instance A {\n frob 3\n}\nvrrp_script s {\n script /bin/a\n frob 4\n}\n";
     let read = imported(&[of(Some("n"), "k.conf", conf)]);
     for (what, line) in [("frob 1", 1), ("frob 2", 3), ("frob 3", 6), ("frob 4", 10)] {

@@ -1,4 +1,4 @@
-//! Programs and people that are told of changes.
+//! Generates alerts for notification scripts and mail.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,12 @@ use crate::language::value_text;
 use super::params::{Params, pairs};
 use super::{Target, id};
 
-/// What a host's programs are told of, as parameters of the alert.
+/// Returns a host's notification scripts as alert parameters.
 fn said(host: &Host, notify: &Notify) -> Params {
     let programs: Vec<(&&'static str, &Program)> = notify.commands.iter().collect();
     let user = programs.first().and_then(|(_, first)| first.user.clone());
-    // One user for all of them is a parameter; else each command changes to its own.
+    // A user shared by all scripts becomes a parameter; otherwise each command switches to its own
+    // user.
     let alike = programs.iter().all(|(_, program)| program.user == user);
     let mut params: Params = programs
         .iter()
@@ -44,7 +45,8 @@ fn said(host: &Host, notify: &Notify) -> Params {
     params
 }
 
-/// The same as parameters of a speaker, which calls them itself: alerts about its attribute run on one node only.
+/// Returns the scripts as parameters of a VRRP speaker, which calls them itself because alerts on
+/// its attribute run on only one node.
 pub(super) fn by_speaker(host: &Host, notify: &Notify, kind: &str, name: &str) -> Params {
     let named = |(word, value): (&'static str, String)| {
         let word = match word {
@@ -68,7 +70,7 @@ pub(super) fn by_speaker(host: &Host, notify: &Notify, kind: &str, name: &str) -
     params
 }
 
-/// An alert for all hosts that call the same programs.
+/// Generates one alert for each set of hosts that call the same scripts.
 pub(super) fn notify(
     target: &Target<'_>,
     name: &str,
@@ -137,7 +139,7 @@ pub(super) fn notify(
     Ok(())
 }
 
-/// What mail is about, in the words that keepalived writes into its subjects.
+/// The objects reported by mail, with the names that keepalived uses in its subjects.
 #[derive(Default)]
 pub(super) struct Told {
     about: Vec<String>,
@@ -145,7 +147,7 @@ pub(super) struct Told {
 }
 
 impl Told {
-    /// Mail when this comes, goes or fails.
+    /// Sends mail when the target starts, stops or fails.
     pub(super) fn moves(&mut self, target: &Target<'_>, ids: &[String]) {
         let Some(last) = ids.last() else { return };
         let kind = if target.kind == "GROUP" {
@@ -165,7 +167,7 @@ impl Told {
         }
     }
 
-    /// Mail when it has too few servers, and when it has enough.
+    /// Sends mail when the virtual server loses or regains its quorum of real servers.
     pub(super) fn serves(&mut self, name: &str, server: &Server) {
         let protocol = server.config.iter().find(|line| line.is("protocol"));
         let protocol = protocol
@@ -184,7 +186,7 @@ impl Told {
     }
 }
 
-/// One alert for the mail of all hosts.
+/// Generates one mail alert for all hosts.
 pub(super) fn mail(
     hosts: &[Host],
     told: &Told,

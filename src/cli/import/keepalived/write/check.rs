@@ -1,4 +1,5 @@
-//! What is looked at on each host, and what follows: resources that keep node attributes, and location rules about them.
+//! Converts tracked checks into resources that maintain node attributes, and location rules on
+//! those attributes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,13 +10,13 @@ use crate::language::value_text;
 
 use super::{Target, id, params::pairs, plain};
 
-/// Which hosts look at what.
+/// The hosts that run each check.
 #[derive(Default)]
 pub(super) struct Checks<'m> {
     tests: BTreeMap<&'m Test, (&'m Place, BTreeSet<&'m str>)>,
 }
 
-/// The node attribute that says how a test went.
+/// Returns the node attribute that holds a check's result.
 pub(super) fn attribute(test: &Test) -> String {
     let name = plain(test.name());
     match test {
@@ -27,7 +28,7 @@ pub(super) fn attribute(test: &Test) -> String {
     }
 }
 
-/// What follows from a tracked line: the ends of names, and rules with their scores.
+/// Returns the id suffixes and scored rules for a tracked check.
 fn rules(track: &Track) -> Vec<(&'static str, String)> {
     let attribute = attribute(&track.test);
     if let Test::File(_, factor) = track.test {
@@ -37,14 +38,15 @@ fn rules(track: &Track) -> Vec<(&'static str, String)> {
                 format!("-inf: defined {attribute} and {attribute} ne 0"),
             )],
             (0, true) => vec![("", format!("-inf: {attribute} eq 0"))],
-            // The number is a score itself, and one that is low enough is a fault.
+            // The number is used as a score, and a low enough value is a fault.
             _ => vec![
                 ("", format!("{attribute}: defined {attribute}")),
                 ("-fault", format!("-inf: {attribute} lt -253")),
             ],
         };
     }
-    // Good adds a positive weight, bad a negative one, and `reverse` turns the sign. Without a weight, bad is a fault.
+    // Success adds a positive weight, failure adds a negative one, and `reverse` inverts the sign.
+    // Without a weight, failure is a fault.
     let (score, value) = match (track.weight, track.reverse) {
         (0, is_reverse) => ("-inf".to_owned(), u8::from(is_reverse)),
         (weight, true) => ((-weight).to_string(), u8::from(weight > 0)),
@@ -54,7 +56,8 @@ fn rules(track: &Track) -> Vec<(&'static str, String)> {
 }
 
 impl<'m> Checks<'m> {
-    /// The location rules of a target. What all its hosts look at in the same way needs no names of hosts.
+    /// Generates the location rules of a target. Checks that are identical on all its hosts need no
+    /// host condition.
     pub(super) fn tracked(
         &mut self,
         target: &Target<'m>,
@@ -113,7 +116,7 @@ impl<'m> Checks<'m> {
         Ok(())
     }
 
-    /// The resources that look.
+    /// Generates the resources that run the checks.
     pub(super) fn write(&self, hosts: &'m [Host], draft: &mut Draft) -> Result<(), Broken> {
         for (test, (at, looking)) in &self.tests {
             match test {
@@ -148,7 +151,8 @@ impl<'m> Checks<'m> {
     }
 }
 
-/// One resource for all hosts that run a script in the same way; all of them write the same attribute, each its own host's.
+/// Generates one resource for each set of hosts that run a script identically. Each sets the same
+/// attribute on its own host.
 fn scripts(
     test: &Test,
     looking: &BTreeSet<&str>,
@@ -196,7 +200,7 @@ fn check(run: &Run, test: &Test) -> String {
         ("fall", run.fall.to_string()),
         ("limit", limit.clone()),
     ];
-    // The agent multiplies what it reads, not what it begins with.
+    // The agent multiplies the value that it reads, but not the initial value.
     let times = match test {
         Test::File(_, factor) if *factor != 0 => i64::from(*factor),
         _ => 1,
@@ -213,7 +217,7 @@ fn check(run: &Run, test: &Test) -> String {
             params.push(("factor", factor.to_string()));
         }
     }
-    // keepalived counts in fractions of a second; the cluster's intervals are whole milliseconds.
+    // keepalived uses fractional seconds; cluster intervals are whole milliseconds.
     let ms = |seconds: &str| {
         seconds
             .parse::<f64>()
@@ -229,7 +233,8 @@ fn check(run: &Run, test: &Test) -> String {
     )
 }
 
-/// A resource on these hosts, and on no others if other files say nothing of it. The name of what runs there is returned.
+/// Generates a resource that runs on the hosts in `on`, and not on hosts whose files lack it.
+/// Returns the name of the resource or its clone.
 pub(super) fn runs_on(
     at: &Place,
     name: &str,
@@ -248,7 +253,7 @@ pub(super) fn runs_on(
     if everywhere {
         return Ok(runs);
     }
-    // Not even looked for elsewhere, where its program may be missing.
+    // Do not even probe on other hosts, where the script may be missing.
     for host in on {
         let location = id(&format!("{name}-on-{host}"), draft);
         let host = value_text(host);

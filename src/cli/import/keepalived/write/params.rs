@@ -1,17 +1,18 @@
-//! Parameters that are the same on all hosts, and those that each host has for itself.
+//! Formats parameters that are common to all hosts or specific to one.
 
 use crate::language::value_text;
 
 /// Names and values.
 pub(super) type Params = Vec<(&'static str, String)>;
 
-/// Pairs as they are written.
+/// Formats pairs as `name=value`.
 pub(super) fn pairs(params: &[(&'static str, String)]) -> String {
     let pair = |(name, value): &(&str, String)| format!("{name}={}", value_text(value));
     params.iter().map(pair).collect::<Vec<_>>().join(" ")
 }
 
-/// `params` for what all hosts say, then one with a rule for each host that says more.
+/// Formats one `params` set with the common values, then a set with a rule for each host that has
+/// more.
 pub(super) fn by_host(sides: &[(&str, Params)]) -> String {
     let mut common = sides
         .first()

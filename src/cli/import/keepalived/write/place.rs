@@ -1,4 +1,5 @@
-//! Who has it, and whether it comes back: priorities, states, and `nopreempt` of all hosts together.
+//! Derives placement and failback from the priorities, states and `nopreempt` settings of all
+//! hosts.
 
 use std::collections::BTreeMap;
 
@@ -9,19 +10,19 @@ use crate::language::value_text;
 
 use super::{Target, check, id};
 
-/// What a host's file says of a target.
+/// One host's settings for a target.
 struct Side<'m> {
     host: &'m str,
     at: &'m Place,
-    /// The lowest of its instances is that of a group, which can't be better than its weakest member.
+    /// A group has the lowest priority of its instances.
     priority: i32,
     is_master: bool,
     stays_away: bool,
-    /// How long its priority does not count after it came back.
+    /// Seconds for which the host's priority is ignored after it comes back online.
     waits_s: Option<u32>,
 }
 
-/// Whole seconds of the time for which an instance leaves a lower priority alone.
+/// Returns an instance's preemption delay, rounded up to whole seconds.
 fn waits_s(it: &Instance) -> Option<u32> {
     it.waits_s().map(|s| s.ceil() as u32)
 }
@@ -51,7 +52,7 @@ fn sides<'m>(target: &Target<'m>) -> Vec<Side<'m>> {
         }
     }
     if stays(&sides) {
-        // Nobody takes it back, so nobody waits for that.
+        // Without failback, no delay is needed.
         for side in &mut sides {
             side.waits_s = None;
         }
@@ -59,19 +60,20 @@ fn sides<'m>(target: &Target<'m>) -> Vec<Side<'m>> {
     sides
 }
 
-/// Who comes back with the highest priority decides whether it is taken back: others find nothing to take.
+/// Whether failback is disabled. Only the highest-priority host decides, since the others cannot
+/// preempt it.
 fn stays(sides: &[Side<'_>]) -> bool {
     best(sides).iter().any(|side| side.stays_away)
 }
 
-/// Who has the highest priority: several where it is the same.
+/// Returns the hosts with the highest priority.
 fn best<'s, 'm>(sides: &'s [Side<'m>]) -> Vec<&'s Side<'m>> {
     let most = sides.iter().map(|side| side.priority).max();
     let best = sides.iter().filter(|side| Some(side.priority) == most);
     best.collect()
 }
 
-/// With equal priorities the one begins whose state is MASTER.
+/// Breaks a priority tie: the host whose state is MASTER starts with the target.
 fn begins<'m>(sides: &[Side<'m>]) -> Option<&'m str> {
     let best = best(sides);
     let mut masters = best.iter().filter(|side| side.is_master);
@@ -81,7 +83,7 @@ fn begins<'m>(sides: &[Side<'m>]) -> Option<&'m str> {
     }
 }
 
-/// Whether a target stays where it is.
+/// Returns the `resource-stickiness` of a target.
 pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str {
     let sides = sides(target);
     let best = best(&sides);
@@ -149,13 +151,13 @@ pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str
     let waits = sides.iter().any(|side| side.waits_s.is_some());
     match (stays, waits || best.len() > 1 && begins(&sides).is_none()) {
         (true, _) => "INFINITY",
-        // Nobody takes it from an equal, nor before its priority counts.
+        // Do not preempt a host of equal priority, or before the delay has passed.
         (false, true) => "1",
         (false, false) => "0",
     }
 }
 
-/// A score for each host.
+/// Generates a location score for each host.
 pub(super) fn priorities(
     target: &Target<'_>,
     name: &str,
@@ -215,7 +217,7 @@ pub(super) fn priorities(
             None => locate(side.at, name, side.host, &score.to_string(), draft)?,
         }
     }
-    // Who has a file without this instance never takes it.
+    // Ban the target from hosts whose file lacks this instance.
     for host in hosts {
         if !sides.iter().any(|side| side.host == host.name) {
             let text = format!("never on {}, whose file does not have it", host.name);
@@ -238,12 +240,13 @@ fn locate(
     draft.statement(at, &format!("location {location} {name} {score}: {host}"))
 }
 
-/// The node attribute that is 1 on a host that has been there for so long.
+/// Returns the name of the node attribute that is 1 once a host has been online for `s` seconds.
 fn settled_name(s: u32) -> String {
     format!("settled-{s}")
 }
 
-/// The resources that keep these attributes: a check that is always good, and counts from its start.
+/// Generates the resources that maintain these attributes: checks that always succeed and count
+/// results from their start.
 pub(super) fn settled(
     targets: &[Target<'_>],
     hosts: &[Host],
@@ -265,7 +268,7 @@ pub(super) fn settled(
     }
     for (s, (at, on)) in waits {
         let attribute = settled_name(s);
-        // The first look comes at once, so one more is needed than fit into the time.
+        // The first check runs immediately, so one more than fits into the delay is needed.
         let interval_s = s.min(10);
         let rise = s.div_ceil(interval_s) + 1;
         let body = format!(

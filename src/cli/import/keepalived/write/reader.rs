@@ -1,4 +1,5 @@
-//! Programs that read what is written to named pipes for them, one on each node that has one.
+//! Generates resources for the scripts that read notification FIFOs, one on each node that has such
+//! a script.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +10,16 @@ use crate::cli::import::note::{Broken, Place};
 use super::params::pairs;
 use super::{Target, check, id};
 
-/// One program, and where it reads.
+/// A script and the FIFO that it reads.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Reader<'m> {
     program: &'m str,
     pipe: &'m str,
-    /// Only virtual servers write there.
+    /// Whether only virtual servers write to the FIFO.
     is_for_servers: bool,
 }
 
-/// Write them all. `clones` are those of the virtual servers.
+/// Generates all readers. `clones` are the virtual server clones.
 pub(super) fn write(
     hosts: &[Host],
     placed: &[(&Target<'_>, String)],
@@ -73,7 +74,7 @@ pub(super) fn write(
             pairs(&params)
         );
         let runs = check::runs_on(at, &name, &body, &on, hosts, draft)?;
-        // It is there before anything is written, and until nothing is any more.
+        // The reader starts before the writers and stops after them.
         let addresses = placed.iter().map(|(_, name)| name);
         let addresses = addresses.filter(|_| !reader.is_for_servers);
         for writer in addresses.chain(clones.iter().filter(|_| reader.is_for_servers)) {

@@ -1,4 +1,5 @@
-//! Virtual servers: a clone for each, ready on all nodes before the address comes, and what ties both together.
+//! Generates a clone for each virtual server, ready on all nodes before the address starts, and the
+//! constraints between the two.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,8 @@ use super::alert::Told;
 use super::params::{Params, by_host};
 use super::{Target, id};
 
-/// Write them all. Targets are given with the names of their resources. Returns the clones.
+/// Generates all virtual servers. `placed` holds the targets with their resource names. Returns the
+/// clones.
 pub(super) fn write(
     hosts: &[Host],
     placed: &[(&Target<'_>, String)],
@@ -57,7 +59,7 @@ fn one(
         );
         draft.nothing(at, first.name.as_str(), text);
     }
-    // Who has no words of its own gets those of the first.
+    // Hosts without their own definition use that of the first host.
     let params: Vec<(&str, Params)> = hosts
         .iter()
         .map(|host| {
@@ -85,7 +87,7 @@ fn one(
     let mut is_tied = false;
     for (target, vip) in placed {
         let mut instances = target.instances();
-        // A mark says nothing about the address, and so it may be any.
+        // A firewall mark does not identify an address, so it may belong to any target.
         let is_its = addresses.is_empty()
             || instances.any(|(_, it)| {
                 it.addresses
@@ -96,8 +98,9 @@ fn one(
             continue;
         }
         is_tied = true;
-        // The table stands before the address comes, but what happens to the checks later does not move it. Where too few
-        // servers are seen it stays only if no other node sees more: a score below 0 would have it stop when no node does.
+        // The IPVS table is set up before the address starts, but later failures of the checks do
+        // not move the address. It leaves a node that sees too few real servers only if another
+        // node sees enough: a negative score would stop it when no node does.
         for line in [
             format!("order {name}-before-{vip} Optional: {clone} {vip}"),
             format!("colocation {vip}-beside-{name} inf: {vip} {clone}"),
@@ -123,7 +126,7 @@ fn parameters(host: &Host, server: &Server) -> Params {
         ("config", server_text(&server.config)),
     ];
     let globals = &host.globals;
-    // Its group stands behind a blank there.
+    // This agent separates user and group with a space.
     let user = globals.user.as_ref().map(|user| user.replace(':', " "));
     params.extend(user.map(|user| ("user", user)));
     if !globals.balancing.contains_key("network_namespace") {

@@ -1,5 +1,5 @@
-//! A target beside a machine that still runs keepalived: one speaker of VRRP for the whole cluster, which sets the addresses
-//! itself when it is the master.
+//! Generates a target for mixed mode, where a host still runs keepalived: one VRRP speaker for the
+//! whole cluster, which sets the addresses itself while it is master.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -13,19 +13,20 @@ use super::check::attribute;
 use super::params::{Params, by_host, pairs};
 use super::{Target, alert, id, place, vip};
 
-/// What the names of speakers end with.
+/// Suffix of speaker resource names.
 const SPEAKER: &str = "-vrrp";
 
-/// Tests whose weights are worked out together: twice the parameters for each.
+/// Maximum number of weighted checks in a priority; each one doubles the number of parameter sets.
 const WEIGHTED: usize = 4;
 
-/// The speakers of a target: the name of all of them together, and their own.
+/// Generates the speakers of a target. Returns the top-level resource name and the speakers' names.
 pub(super) fn resources(
     target: &Target<'_>,
     written: &mut BTreeSet<IpAddr>,
     draft: &mut Draft,
 ) -> Result<(String, Vec<String>), Broken> {
-    // Not the name that the addresses have without it: a resource that runs can't become one of another agent.
+    // Use a different name than in non-mixed mode, because a running resource cannot change its
+    // agent.
     let name = id(&format!("{}{SPEAKER}", target.name), draft);
     let mut speakers: Vec<(&Router<'_>, String)> = Vec::new();
     for router in &target.routers {
@@ -36,7 +37,7 @@ pub(super) fn resources(
         speakers.push((router, own));
     }
     let all: Vec<String> = speakers.iter().map(|(_, own)| own.clone()).collect();
-    // It lets a greater priority take over, or not; among our own nodes the scores decide.
+    // The speaker handles preemption by other routers; among cluster nodes, the scores decide.
     let stickiness = place::stickiness(target, draft);
     for (router, own) in &speakers {
         for (host, it) in &router.sides {
@@ -94,7 +95,8 @@ pub(super) fn resources(
     Ok((name, all))
 }
 
-/// The programs that a speaker calls. Those of a group are called by its last one, as its members change together.
+/// Returns the notification scripts that a speaker calls. A group's scripts are called by its last
+/// speaker, since members change state together.
 fn tells(
     target: &Target<'_>,
     host: &Host,
@@ -116,7 +118,7 @@ fn tells(
     alert::by_speaker(host, &it.notify, "INSTANCE", &it.name)
 }
 
-/// What may be there only while the speaker is the master.
+/// Generates a resource that runs only while the speaker is master.
 fn beside_the_master(
     at: &Place,
     speaker: &str,
@@ -131,7 +133,8 @@ fn beside_the_master(
     )
 }
 
-/// Say what the files of the hosts disagree about, though routers drop the adverts of those who differ, and are master then all.
+/// Reports VRRP settings that differ between hosts: routers drop mismatched adverts, and all of
+/// them become master.
 fn agree(router: &Router<'_>, draft: &mut Draft) {
     let all = |it: &Instance| -> BTreeSet<IpAddr> {
         let told = it.addresses.iter().filter(|address| !address.is_excluded);
@@ -169,15 +172,16 @@ fn agree(router: &Router<'_>, draft: &mut Draft) {
     }
 }
 
-/// The cluster is one router and has one priority, whichever node speaks: that of the machine where this is done, which is the
-/// first to change sides, else the lowest. Then nothing moves yet.
+/// Returns the cluster's priority. The cluster is one router with one priority on every node: that
+/// of the importing host, which migrates first, or else the lowest. This way the import moves
+/// nothing.
 fn priority(router: &Router<'_>) -> i32 {
     let here = router.sides.iter().find(|(host, _)| host.is_here);
     let lowest = router.sides.iter().min_by_key(|(_, it)| it.priority.1);
     here.or(lowest).map_or(100, |(_, it)| it.priority.1)
 }
 
-/// What the speaker of one host says.
+/// Returns the speaker parameters for one host.
 fn speaks(host: &Host, it: &Instance, priority: i32) -> Params {
     let addresses = |excluded: bool| {
         let all = it.addresses.iter();
@@ -207,7 +211,7 @@ fn speaks(host: &Host, it: &Instance, priority: i32) -> Params {
             .is_none_or(|version| version == "2");
     for (name, value) in &it.spoken {
         let name = match *name {
-            // keepalived ignores them, too, where the protocol has none.
+            // keepalived also ignores these if the protocol version has no authentication.
             "auth_type" | "auth_pass" if !has_passwords => continue,
             "group4" if !is_v6 && !it.spoken.contains_key("group") => "group",
             "group6" if is_v6 && !it.spoken.contains_key("group") => "group",
@@ -220,7 +224,7 @@ fn speaks(host: &Host, it: &Instance, priority: i32) -> Params {
     params
 }
 
-/// An address in the words that a speaker takes.
+/// Formats an address as a speaker parameter.
 fn address_words(address: &Address, it: &Instance) -> String {
     let mut words = format!("{}/{}", address.ip, address.prefix);
     if let Some(dev) = &address.dev {
@@ -232,7 +236,7 @@ fn address_words(address: &Address, it: &Instance) -> String {
     words
 }
 
-/// Say what a speaker does not do of what was asked for, and what it can't do without.
+/// Reports settings that a speaker does not support, and required settings that are missing.
 fn left_out(host: &Host, it: &Instance, draft: &mut Draft) {
     for (is_missing, what, where_it_is) in [
         (
@@ -272,8 +276,8 @@ fn left_out(host: &Host, it: &Instance, draft: &mut Draft) {
     }
 }
 
-/// The priority while all tests are good, and parameters for each way in which some are bad. Of several sets that count the
-/// last one wins, and so those with more bad tests stand behind those with fewer.
+/// Returns the priority while all checks pass, and a parameter set for each combination of failed
+/// checks. The last matching set wins, so sets with more failed checks come later.
 fn weighted(
     target: &Target<'_>,
     router: &Router<'_>,
@@ -306,7 +310,7 @@ fn weighted(
         }
         tests.push(track);
     }
-    // Good adds a positive weight, bad a negative one, and `reverse` turns the sign.
+    // Success adds a positive weight, failure adds a negative one, and `reverse` inverts the sign.
     let signed = |track: &Track| {
         if track.reverse {
             -track.weight
@@ -346,7 +350,7 @@ fn weighted(
     ((priority + good).clamp(1, 254), text)
 }
 
-/// What nobody can promise beside another router.
+/// Warns that exclusive ownership of an address cannot be guaranteed in mixed mode.
 pub(super) fn promise(at: &Place, draft: &mut Draft) {
     draft.nothing(
         at,

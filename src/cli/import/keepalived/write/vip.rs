@@ -1,4 +1,4 @@
-//! The addresses and routes of a target as resources, for a cluster that has them to itself.
+//! Generates the address and route resources of a target when no host runs keepalived any more.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -11,7 +11,8 @@ use crate::cli::import::note::{Broken, Place};
 use super::params::{Params, by_host};
 use super::{Target, id, operations, place};
 
-/// The resources of a target: the name of all of them together, and their own.
+/// Generates the resources of a target. Returns the top-level resource name and the primitives'
+/// names.
 pub(super) fn resources(
     target: &Target<'_>,
     written: &mut BTreeSet<IpAddr>,
@@ -74,10 +75,10 @@ pub(super) fn resources(
     Ok((name, ids))
 }
 
-/// An address, with the hosts whose files have it.
+/// The hosts whose files define an address.
 type Sides<'m> = Vec<(&'m Host, &'m Instance, &'m Address)>;
 
-/// The addresses of an instance, each once.
+/// Returns the distinct addresses of a router.
 pub(super) fn each<'m>(router: &Router<'m>) -> Vec<(IpAddr, Sides<'m>)> {
     let mut found: Vec<(IpAddr, Sides<'m>)> = Vec::new();
     for (host, instance) in router.sides.iter().copied() {
@@ -91,7 +92,7 @@ pub(super) fn each<'m>(router: &Router<'m>) -> Vec<(IpAddr, Sides<'m>)> {
     found
 }
 
-/// Say of an address that only some of an instance's hosts have that it comes to the others, too.
+/// Reports that an address defined on only some of an instance's hosts will also run on the others.
 fn missing(router: &Router<'_>, sides: &Sides<'_>, draft: &mut Draft) {
     let has = |name: &str| sides.iter().any(|(host, ..)| host.name == name);
     let without = router.sides.iter().map(|(host, _)| host.name.as_str());
@@ -128,7 +129,7 @@ fn vip(address: &Address, instance: &Instance, host: &Host) -> Params {
     params
 }
 
-/// How the addresses of an instance are made known.
+/// Returns the gratuitous ARP parameters of an instance.
 pub(super) fn announced(instance: &Instance, host: &Host) -> Params {
     let (own, usual) = (&instance.announcing, &host.globals.announcing);
     let again_ms = own.again_s.or(usual.again_s).map(|s| u64::from(s) * 1000);
@@ -148,7 +149,7 @@ pub(super) fn announced(instance: &Instance, host: &Host) -> Params {
         .collect()
 }
 
-/// The routes and rules of an instance as the body of one resource.
+/// Returns an instance's routes and rules as the body of one resource.
 pub(super) fn paths<'m>(router: &Router<'m>) -> Option<(&'m Place, String)> {
     let sides = router.sides.iter().copied();
     let params: Vec<(&str, Params)> = sides
@@ -175,7 +176,7 @@ pub(super) fn paths<'m>(router: &Router<'m>) -> Option<(&'m Place, String)> {
     Some((&first.at, body))
 }
 
-/// A route that says neither gateway nor device leaves by the interface of its instance.
+/// Formats a route. One without a gateway or device uses the interface of its instance.
 fn leads(path: &Path, instance: &Instance) -> String {
     let names_a_way = |word: &str| {
         matches!(
