@@ -50,12 +50,12 @@ pub trait Access {
         Err(Failure::new(
             CrmExit::INSUFFICIENT_PRIV,
             format!(
-                "the ACLs hide a part of the CIB from this user ({}), and of the rest something else would follow than the \
-                 cluster decides",
+                "ACLs hide part of the CIB from this user ({}), so the result would differ from \
+                 the cluster's decisions",
                 hidden.join(", ")
             ),
         )
-        .cure("run it as root, or have a role with `read xpath:/cib`"))
+        .cure("run it as root, or use a role with `read xpath:/cib`"))
     }
 
     /// Applies one atomic change.
@@ -71,9 +71,9 @@ pub trait Access {
     fn try_out(&mut self, _: Command, _within_s: u64) -> Result<(), Failure> {
         Err(Failure::new(
             CrmExit::DISCONNECTED,
-            "only a running cluster can take a change back by itself",
+            "automatic rollback requires a running cluster",
         )
-        .cure("leave --confirm-within out, or unset CIB_file"))
+        .cure("omit --confirm-within, or unset CIB_file"))
     }
 
     /// Returns a warning if the displayed status may not match the CIB that was read; normally
@@ -97,7 +97,8 @@ pub trait Access {
         command.origin.client = "crm".to_owned();
         self.write(command).map(|_| true).map_err(|failure| {
             if failure.exit == CrmExit::ERROR {
-                return failure.cure("the configuration was changed by somebody else meanwhile; make the change again");
+                return failure
+                    .cure("the configuration was modified concurrently; repeat the change");
             }
             failure
         })
@@ -206,7 +207,7 @@ impl Access for File {
         if self.is_pipe() {
             return Err(Failure::new(
                 CrmExit::CANNOT_CREATE,
-                "a CIB that comes through a pipe can't be changed",
+                "cannot modify a CIB read from a pipe",
             ));
         }
         let time_s = clock::wall_s();
@@ -235,9 +236,9 @@ impl Access for File {
     fn ask(&mut self, _: AdminRequest) -> Result<AdminAnswer, Failure> {
         Err(Failure::new(
             CrmExit::DISCONNECTED,
-            "a CIB file can't do this, only a running cluster can",
+            "this operation requires a running cluster, not a CIB file",
         )
-        .cure("unset CIB_file, and run it on a node of the cluster"))
+        .cure("unset CIB_file and run the command on a cluster node"))
     }
 
     fn live(&self) -> bool {
@@ -430,7 +431,7 @@ fn read(answer: AdminAnswer) -> Result<Cib, Failure> {
         AdminAnswer::Xml(text) => Cib::parse(&text, &Limits::STORED).map_err(|error| {
             Failure::new(
                 CrmExit::PROTOCOL,
-                format!("the daemon's CIB can't be read: {error}"),
+                format!("failed to parse the CIB sent by the daemon: {error}"),
             )
         }),
         AdminAnswer::Failed { exit, message } => Err(Failure::new(exit, message)),
@@ -448,7 +449,7 @@ impl Access for Daemon {
         let answers = rpc::call_all_blocking(&self.socket, &requests, PATIENCE)
             .map_err(|error| Failure::new(error.exit(), error.to_string()))?;
         let [cib, status] = <[AdminAnswer; 2]>::try_from(answers)
-            .unwrap_or_else(|_| unreachable!("two answers to two questions"));
+            .unwrap_or_else(|_| unreachable!("two requests yield two responses"));
         let status = match status {
             AdminAnswer::Status(status) => Some(*status),
             // The CIB is still useful without a DC, or for a read-only user.
@@ -526,11 +527,9 @@ pub(crate) fn question<Q: Question<AdminRequest>>(
 pub(crate) fn unexpected(answer: &AdminAnswer) -> Failure {
     match answer {
         AdminAnswer::Failed { exit, message } => Failure::new(*exit, message.clone()),
-        _ => Failure::new(
-            CrmExit::PROTOCOL,
-            "the daemon's answer is not to what was asked",
-        )
-        .cure("daemon and tool are of different versions; install the same on both sides"),
+        _ => Failure::new(CrmExit::PROTOCOL, "unexpected response from the daemon").cure(
+            "the daemon and the tool have different versions; install the same version for both",
+        ),
     }
 }
 

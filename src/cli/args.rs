@@ -22,16 +22,13 @@ pub use operate::{Apply, Cib, Committing, Doctor, Drill, Undo, Vouching};
 #[command(
     name = "crm",
     version,
-    about = "Shows and changes the cluster, in the words of the crm shell",
+    about = "Shows and changes the cluster using crm shell syntax",
     disable_help_subcommand = true,
     infer_subcommands = true,
-    after_help = "Without a command, a prompt with completion and history opens.\n\n\
-        Examples:\n  \
-        crm status\n  \
-        crm configure primitive vip ocf:systole:IPaddr2 params ip=10.0.0.10 op monitor interval=10s\n  \
-        crm configure load update web.crm\n  \
-        crm resource move vip node2\n  \
-        crm explain vip"
+    after_help = "Without a command, opens an interactive shell with completion and \
+         history.\n\nExamples:\n  crm status\n  crm configure primitive vip ocf:systole:IPaddr2 \
+         params ip=10.0.0.10 op monitor interval=10s\n  crm configure load update web.crm\n  crm \
+         resource move vip node2\n  crm explain vip"
 )]
 pub struct Crm {
     /// Proceed despite warnings or failed safety checks
@@ -199,7 +196,9 @@ pub enum Level {
     Verify,
     /// Collect logs, configuration and state from all nodes in one archive
     #[command(
-        after_help = "crm report -f TIME [-t TIME] [OPTIONS] [DEST]\n\n-f takes a time before the trouble began. crm_report --help lists all options.\n\nExample:\n  crm report -f \"2026-11-27 10:00\" fault"
+        after_help = "crm report -f TIME [-t TIME] [OPTIONS] [DEST]\n\nGive -f a time before the problem \
+             began. crm_report --help lists all options.\n\nExample:\n  crm report -f \
+             \"2026-11-27 10:00\" fault"
     )]
     Report(Passed),
     /// Unsupported crmsh command; run it to see the alternative
@@ -345,7 +344,11 @@ pub enum Resource {
     /// Move a resource to another node
     #[command(
         alias = "migrate",
-        after_help = "This makes a constraint, cli-prefer-RESOURCE (without NODE: cli-ban-RESOURCE-on-NODE).\nIt is removed by crm resource clear, or by itself when its time is up.\nThe cluster option move-lifetime sets the time for moves that name none.\n\nExamples:\n  crm resource move vip node2\n  crm resource move vip node2 for 30m\n  crm resource move vip node2 PT1H\n  crm resource move vip node2 forever"
+        after_help = "Creates the constraint cli-prefer-RESOURCE (without NODE: \
+             cli-ban-RESOURCE-on-NODE).\nIt is removed by crm resource clear, or automatically \
+             when it expires.\nThe cluster option move-lifetime sets the default \
+             lifetime.\n\nExamples:\n  crm resource move vip node2\n  crm resource move vip node2 \
+             for 30m\n  crm resource move vip node2 PT1H\n  crm resource move vip node2 forever"
     )]
     Move {
         /// The resource
@@ -468,7 +471,11 @@ pub enum Resource {
     Scores,
     /// Store a parameter value in a file readable only by root
     #[command(
-        after_help = "The CIB then holds lrm:// in place of the value.\nAll members get the file before anything is started with it; who is away gets it on coming back.\nRemote nodes need a copy by hand.\n\nExamples:\n  crm resource secret fence1 set passwd s3cret\n  crm resource secret fence1 stash passwd\n  crm resource secret fence1 check passwd"
+        after_help = "The CIB then holds lrm:// in place of the value.\nAll members receive the file \
+             before any resource is started with it; offline members receive it when they \
+             rejoin.\nCopy it to remote nodes manually.\n\nExamples:\n  crm resource secret \
+             fence1 set passwd s3cret\n  crm resource secret fence1 stash passwd\n  crm resource \
+             secret fence1 check passwd"
     )]
     Secret(Secret),
     /// Enable tracing for a resource's agent
@@ -530,8 +537,9 @@ pub enum Node {
     },
     /// Confirm that a node is powered off, so that its resources are recovered elsewhere
     #[command(
-        after_help = "At a terminal, it first shows what will start where, and asks.\n\n\
-            Examples:\n  crm node clearstate node1\n  crm node clearstate node1 --dry-run"
+        after_help = "On a terminal, first shows which resources will start where and asks for \
+             confirmation.\n\nExamples:\n  crm node clearstate node1\n  crm node clearstate node1 \
+             --dry-run"
     )]
     Clearstate {
         /// The node
@@ -594,7 +602,14 @@ pub struct Passed {
 /// `crm explain`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  crm explain vip                       why it is where it is, and what would change that\n  crm explain vip --node node2          why (not) on this node\n  crm explain vip --scores              what each node is worth to it, and why\n  crm explain node node2                why it is fenced, in standby, ...; what it may run\n  crm explain --transition              why each action of the current plan is in it\n  crm explain --transition 7            the same of a saved one (see crm history)\n  crm explain --transition ./pe-warn-3.bz2\n  crm -c cib.xml explain vip --json"
+    after_help = "Examples:\n  crm explain vip                       why it is placed there, and what \
+         would change that\n  crm explain vip --node node2          why it can or cannot run on \
+         this node\n  crm explain vip --scores              its score on each node, and the \
+         reasons\n  crm explain node node2                why it is fenced, in standby, ...; what \
+         it can run\n  crm explain --transition              why each action of the current plan \
+         is scheduled\n  crm explain --transition 7            the same for a saved transition \
+         (see crm history)\n  crm explain --transition ./pe-warn-3.bz2\n  crm -c cib.xml explain \
+         vip --json"
 )]
 pub struct Explain {
     /// A resource, or `node` followed by a node name

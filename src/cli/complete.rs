@@ -36,19 +36,19 @@ pub(super) const EVERYWHERE: &[&str] = &[
 const PARTS: [&str; 4] = ["params", "meta", "op", "utilization"];
 /// Help texts for `PARTS`.
 const OF_PARTS: [&str; 4] = [
-    "what the agent is told",
-    "what the cluster makes of it",
-    "an operation: how often, and how long it may take",
-    "what it needs of a node's capacity",
+    "parameters passed to the agent",
+    "how the cluster manages the resource",
+    "an operation, with its interval and timeout",
+    "node capacity that the resource requires",
 ];
 /// Resource operations and their help texts.
 const OPERATIONS: [(&str, &str); 6] = [
-    ("monitor", "look whether it runs"),
-    ("start", "start it"),
-    ("stop", "stop it"),
-    ("promote", "make it the promoted one"),
-    ("demote", "make it an unpromoted one"),
-    ("notify", "tell it of the others"),
+    ("monitor", "check whether the resource is running"),
+    ("start", "start the resource"),
+    ("stop", "stop the resource"),
+    ("promote", "promote the instance"),
+    ("demote", "demote the instance"),
+    ("notify", "notify the instance about its peers"),
 ];
 
 /// Ids and names that can be completed.
@@ -271,9 +271,9 @@ fn agents(begun: &str) -> Vec<Candidate> {
         }
         [class @ ("stonith" | "systemd" | "lsb" | "service"), _] => of(class, None),
         _ => [
-            ("ocf:", "programs made for clusters"),
-            ("stonith:", "what can switch nodes off"),
-            ("systemd:", "units of systemd"),
+            ("ocf:", "OCF resource agents"),
+            ("stonith:", "fence agents"),
+            ("systemd:", "systemd units"),
             ("lsb:", "init scripts"),
         ]
         .map(|(class, help)| Candidate::with(class, help))
@@ -333,29 +333,35 @@ fn of_operations() -> Vec<Candidate> {
     vec![
         word(
             "interval",
-            "how often it is done; 0 is once",
+            "how often the operation runs; 0 means once",
             Some("0s"),
             Some("s"),
             &[],
         ),
         word(
             "timeout",
-            "how long it may take",
+            "maximum duration of the operation",
             Some("20s"),
             Some("s"),
             &[],
         ),
         word(
             "on-fail",
-            "what follows when it fails",
+            "recovery action if the operation fails",
             Some("restart"),
             None,
             &on_fail,
         ),
-        word("role", "it is done in this role only", None, None, &roles),
+        word(
+            "role",
+            "run the operation only in this role",
+            None,
+            None,
+            &roles,
+        ),
         word(
             "enabled",
-            "it is done at all",
+            "whether the operation is enabled",
             Some("true"),
             None,
             &["true", "false"],

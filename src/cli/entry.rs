@@ -107,9 +107,10 @@ fn crm(words: &[String]) -> CrmExit {
         .comment_on(crm.comment.as_deref().unwrap_or_default());
     shell.comment = crm.comment;
     let result = match (crm.file, crm.level) {
-        (Some(_), Some(_)) => {
-            Err(Failure::usage("a file of commands and a command").cure("give one of them"))
-        }
+        (Some(_), Some(_)) => Err(
+            Failure::usage("both a command file and a command were given")
+                .cure("specify only one of them"),
+        ),
         (Some(file), None) => prompt::batch(&mut shell, &file),
         (None, Some(level)) if prompt::is_bare(&level) => {
             prompt::interactive(&mut shell, prompt::name_of(&level))

@@ -13,7 +13,7 @@ pub fn run(words: &[String]) -> Result<(), Failure> {
     let program = std::env::current_exe()?;
     #[expect(
         clippy::disallowed_methods,
-        reason = "it takes our place, terminal included; nothing is spawned"
+        reason = "exec replaces this process and keeps the terminal; nothing is spawned"
     )]
     let error = std::process::Command::new(program)
         .arg0("systole")

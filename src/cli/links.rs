@@ -35,7 +35,7 @@ pub fn make(dir: &Path, program: &Path, force: bool) -> std::io::Result<Made> {
     let named = |path: &Path, e: std::io::Error| {
         std::io::Error::new(
             e.kind(),
-            format!("failed to make the link {}: {e}", path.display()),
+            format!("failed to create the link {}: {e}", path.display()),
         )
     };
     std::fs::create_dir_all(dir).map_err(|e| named(dir, e))?;
@@ -83,7 +83,7 @@ fn standing(path: &Path, program: &Path) -> std::io::Result<Standing> {
         return Ok(Standing::Foreign(DIRECTORY.to_owned()));
     }
     if !found.is_symlink() {
-        return Ok(Standing::Foreign("a program of its own".to_owned()));
+        return Ok(Standing::Foreign("another program".to_owned()));
     }
     let target = std::fs::read_link(path)?;
     Ok(if target == program {

@@ -147,9 +147,12 @@ fn of_help(name: &str, help: &str) -> Result<Vec<u8>> {
     roff.text([roman(format!("{name} - {what}"))]);
     roff.control("SH", ["DESCRIPTION"]);
     roff.text([
-        roman("Called by this name, "),
+        roman("When invoked under this name, "),
         bold("systole"),
-        roman(" answers as the tool of Pacemaker's that has it: same options, same output, same exit codes."),
+        roman(
+            " behaves like the Pacemaker tool of the same name, with the same options, output and \
+             exit codes.",
+        ),
     ]);
     for line in lines {
         one_line(&mut roff, line);

@@ -250,9 +250,9 @@ fn on_leaving(shell: &mut Shell) -> Result<(), Failure> {
         return leave(shell);
     }
     loop {
-        let question = "There are changes. Commit them (y), drop them (n)?";
+        let question = "There are uncommitted changes. Commit (y) or discard (n) them?";
         let Some(answer) = waiting::answer(&mut shell.out, question)? else {
-            let text = "nothing was left, committed or dropped";
+            let text = "cancelled; the pending changes were neither committed nor discarded";
             return Err(Failure::new(CrmExit::ERROR, text));
         };
         match answer.trim() {
@@ -311,7 +311,7 @@ pub(crate) fn help(
     for word in path {
         let Some(found) = command.find_subcommand(word) else {
             return Err(Failure::usage(format!("there is no command {word:?} here"))
-                .cure("help lists them"));
+                .cure("run help to list the commands"));
         };
         command = found.clone();
     }
@@ -329,7 +329,10 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
     }
     shell.deferred = true;
     let failed = |error: ReadlineError| {
-        Failure::new(CrmExit::IO, format!("the terminal can't be read: {error}"))
+        Failure::new(
+            CrmExit::IO,
+            format!("failed to read from the terminal: {error}"),
+        )
     };
     // List all matches, as other shells do.
     let config = rustyline::Config::builder().completion_type(CompletionType::List);

@@ -75,7 +75,7 @@ impl Shell {
         if self.session.is_none() {
             self.session = Some(Session::new(self.access.cib()?));
         }
-        Ok(self.session.as_mut().expect("a session was just begun"))
+        Ok(self.session.as_mut().expect("the session was just created"))
     }
 
     /// Reads the CIB from the cluster or file.

@@ -88,7 +88,7 @@ fn level(shell: &mut Shell, level: Level) -> Result<(), Failure> {
         | Level::Site { command: None }
         | Level::Cluster { command: None } => {
             Err(Failure::usage("a command is missing after the level")
-                .cure("see --help, or run crm without a command for a prompt"))
+                .cure("see --help, or run crm without a command for an interactive shell"))
         }
     }
 }
@@ -197,11 +197,11 @@ pub(crate) fn check_words(words: &[String]) -> Result<(), Failure> {
     let wrong = |word: &String| Some((word.clone(), xml::forbidden(word)?.1));
     match words.iter().find_map(wrong) {
         Some((word, c)) => Err(Failure::usage(format!(
-            "the word {word:?} has the character U+{:04X}, which a CIB can't hold",
+            "the argument {word:?} contains the character U+{:04X}, which a CIB can't hold",
             u32::from(c)
         ))
         .cure(
-            "leave it out; programs that colour their output mostly have an option like --no-color",
+            "remove it; most programs that colour their output have an option such as --no-color",
         )),
         None => Ok(()),
     }

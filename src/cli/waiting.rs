@@ -65,8 +65,8 @@ impl Waiting {
             std::thread::sleep(now);
             left -= now;
             if ctrl_c::was_pressed() {
-                return Err(Failure::new(INTERRUPTED, "not waited for any longer")
-                    .cure("what the cluster has begun goes on: see crm status"));
+                return Err(Failure::new(INTERRUPTED, "wait interrupted")
+                    .cure("actions that the cluster has started will continue: see crm status"));
             }
             if left.is_zero() {
                 return Ok(());
@@ -245,7 +245,8 @@ mod ctrl_c {
     fn ends(kind: SignalKind, before: u8) -> bool {
         if BORROWED.load(Ordering::SeqCst) > 0 {
             if before == 1 {
-                let told = "\r\x1b[Ktaking back what was begun; once more, and it stays as it is\n";
+                let told = "\r\x1b[Kreverting the temporary change; interrupt once more to exit and \
+                     leave it in place\n";
                 // Nothing can be reported if the terminal is closed.
                 let _ = stderr().write_all(told.as_bytes());
             }

@@ -49,7 +49,7 @@ pub(crate) fn wrong_usage(_: &Lab) {
         (&["simulate", "--nonsense"], "--nonsense"),
         (&["demo", "--nonsense"], "--nonsense"),
         (&["cibadmin", "--nonsense"], "--nonsense"),
-        (&["crm_node"], "nothing is asked"),
+        (&["crm_node"], "no command specified"),
         (&["crm_node", "--remove", "n1"], "--force"),
     ];
     for (words, said) in usage {

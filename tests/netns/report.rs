@@ -22,7 +22,11 @@ fn every_host_adds_its_part_and_the_lost_one_is_named() {
         argv.push(&dest);
         let made = cluster.run("host1", &argv).unwrap();
         assert_eq!(made.code, 0, "{} {}", made.out, made.err);
-        assert!(made.err.contains("host3 is not in it: "), "{}", made.err);
+        assert!(
+            made.err.contains("host3 is missing from the report: "),
+            "{}",
+            made.err
+        );
         let cat = |file: &str| {
             let path = format!("{dest}/{file}");
             let found = cluster.run("host1", &["/bin/cat", &path]).unwrap();

@@ -272,7 +272,10 @@ fn unconfirmed_change_is_rolled_back_even_after_daemon_restart() {
     let status = node.ok("crm status");
     assert!(status.contains("ON TRIAL: change "), "{status}");
     let (code, told) = node.refused(&format!("{load} --confirm-within 0s"));
-    assert!(code == 64 && told.contains("is no time"), "{code} {told}");
+    assert!(
+        code == 64 && told.contains("is not a valid duration"),
+        "{code} {told}"
+    );
     node.ok("crm configure confirm");
     assert!(!node.ok("crm status").contains("ON TRIAL"));
     let (code, _) = node.refused("crm configure confirm");
@@ -304,7 +307,7 @@ fn timed_ban_expires_and_shows_its_author() {
     node.ok("crm -w resource ban d n1 for 6s");
     assert!(node.ok("crm resource status d").contains("NOT running"));
     let status = node.ok("crm status");
-    let told = "d: kept off n1 (cli-ban-d-on-n1), by ";
+    let told = "d: banned from n1 (cli-ban-d-on-n1), by ";
     assert!(
         status.contains(told) && status.contains(", ends in "),
         "{status}"

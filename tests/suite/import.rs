@@ -169,7 +169,7 @@ fn parse_errors_report_file_line_and_hint() {
     .expect("writable");
     let told = says("crm import bad.conf");
     assert!(
-        told.contains("bad.conf:2:") && told.contains("help: write a number"),
+        told.contains("bad.conf:2:") && told.contains("help: use a number"),
         "{told}"
     );
     std::fs::write(folder.join("odd.conf"), b"vrrp_instance A {\n\0\xff\n}\n").expect("writable");

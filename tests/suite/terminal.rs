@@ -204,7 +204,7 @@ fn prompt_has_levels_and_tab_completion() {
     person.types("\x03");
     person.sees("crm(configure)*#");
     person.types("quit\r");
-    person.sees("drop them (n)?");
+    person.sees("discard (n) them?");
     person.types("n\r");
     person.leaves();
 }
@@ -232,13 +232,13 @@ fn ctrl_c_cancels_line_and_confirmation_without_changes() {
     // Uncommitted changes survive Ctrl-C, and an invalid answer to the prompt.
     person.sees("crm(configure)*#");
     person.types("up\r");
-    person.sees("drop them (n)?");
+    person.sees("discard (n) them?");
     person.types("show\r");
-    person.sees("drop them (n)?");
+    person.sees("discard (n) them?");
     person.types("\x03");
     person.sees("crm(configure)*#");
     person.types("quit\r");
-    person.sees("drop them (n)?");
+    person.sees("discard (n) them?");
     person.types("n\r");
     person.leaves();
     assert_eq!(
@@ -291,7 +291,7 @@ fn wait_shows_progress_and_ctrl_c_only_stops_waiting() {
     person.sees("waiting ");
     person.types("\x03");
     let told = person.leaves();
-    assert!(told.contains("not waited for any longer"), "{told:?}");
+    assert!(told.contains("wait interrupted"), "{told:?}");
     assert!(!node.ok("cibadmin -Ql").contains("target-role"));
 
     // In the interactive shell, Ctrl-C returns to the prompt.
@@ -300,7 +300,7 @@ fn wait_shows_progress_and_ctrl_c_only_stops_waiting() {
     person.types("resource restart slow\r");
     person.sees("waiting ");
     person.types("\x03");
-    person.sees("not waited for any longer");
+    person.sees("wait interrupted");
     person.sees("crm(live)#");
     person.types("quit\r");
     person.leaves();

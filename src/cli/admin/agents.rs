@@ -85,13 +85,16 @@ pub(crate) fn of(standard: &str, provider: Option<&str>) -> Result<BTreeSet<Stri
 /// Returns an agent's raw metadata.
 pub(crate) fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
     let name: AgentName = agent.parse().map_err(|_| {
-        Failure::new(CrmExit::NO_SUCH, format!("'{agent}' is no agent"))
-            .cure("write CLASS[:PROVIDER]:TYPE")
+        Failure::new(
+            CrmExit::NO_SUCH,
+            format!("'{agent}' is not a valid agent name"),
+        )
+        .cure("use the format CLASS[:PROVIDER]:TYPE")
     })?;
     // Fence agents share a directory with other system binaries, which would run normally instead
     // of printing metadata.
     if name.is_fencing() && !name.kind.starts_with("fence_") {
-        let why = format!("{agent} is no fence agent: their names begin with fence_");
+        let why = format!("{agent} is not a fence agent: fence agent names begin with fence_");
         return Err(Failure::new(CrmExit::NO_SUCH, why).cure("crm ra list stonith"));
     }
     let runtime = tokio::runtime::Builder::new_current_thread()

@@ -60,8 +60,10 @@ impl Place {
             .into_iter()
             .find(|known| *known == section)
             .ok_or_else(|| {
-                Failure::usage(format!("{section:?} is no section with attributes"))
-                    .cure(format!("one of {}", SECTIONS.join(", ")))
+                Failure::usage(format!(
+                    "{section:?} is not a section that holds attributes"
+                ))
+                .cure(format!("use one of {}", SECTIONS.join(", ")))
             })?;
         Ok(Place {
             section,
@@ -139,7 +141,7 @@ impl Place {
             ("rsc_defaults", _) => "rsc-options".to_owned(),
             ("op_defaults", _) => "op-options".to_owned(),
             ("tickets", _) => "status-tickets".to_owned(),
-            _ => return Err(Failure::usage("which node?").cure("say -N NODE")),
+            _ => return Err(Failure::usage("no node specified").cure("specify -N NODE")),
         };
         let own = match self.set {
             Set::Utilization => format!("{own}-utilization"),
@@ -237,7 +239,7 @@ pub(crate) fn single<'a>(name: &str, found: &'a [Found]) -> Result<Option<&'a Fo
     }
     Err(
         Failure::new(CrmExit::MULTIPLE, format!("{name} is set more than once"))
-            .cure("say which one with --set-name=SET or --id=ID"),
+            .cure("select one with --set-name=SET or --id=ID"),
     )
 }
 

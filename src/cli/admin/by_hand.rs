@@ -119,12 +119,8 @@ pub(crate) fn run(subject: Subject, task: Task, timeout_ms: Option<u64>) -> Resu
         // The agent's own timeout fires first; this one covers an agent that cannot be killed.
         tokio::time::timeout(limit + Duration::from_secs(5), run).await
     });
-    let (outcome, heard) = outcome.map_err(|_| {
-        Failure::new(
-            CrmExit::TIMEOUT,
-            format!("{} did not end in time", subject.agent),
-        )
-    })?;
+    let (outcome, heard) = outcome
+        .map_err(|_| Failure::new(CrmExit::TIMEOUT, format!("{} timed out", subject.agent)))?;
     Ok(Ran {
         subject,
         task,
@@ -167,10 +163,7 @@ impl Subject {
         words.push(it.agent.kind.to_string());
         let words = words.join(":");
         let agent = words.parse().map_err(|_| {
-            Failure::new(
-                CrmExit::NO_SUCH,
-                format!("{id}: there is no agent '{words}'"),
-            )
+            Failure::new(CrmExit::NO_SUCH, format!("{id}: agent '{words}' not found"))
         })?;
         let params = facts.params(leaf, None);
         let params = params.iter();
@@ -237,9 +230,9 @@ fn refuse_clone(access: &mut dyn Access, facts: &Facts, id: &str) -> Result<(), 
     if cloned && runs {
         return Err(Failure::new(
             CrmExit::UNSAFE,
-            format!("the cluster believes that an instance of {id} runs on {here} already"),
+            format!("the cluster reports that an instance of {id} is already running on {here}"),
         )
-        .cure("--force if you know better"));
+        .cure("use --force to override"));
     }
     Ok(())
 }

@@ -52,7 +52,7 @@ pub(crate) fn entry(access: &mut dyn Access, number: u64) -> Result<HistoryEntry
     found.pop().ok_or_else(|| {
         Failure::new(
             CrmExit::NO_SUCH,
-            format!("change {number} is not remembered"),
+            format!("change {number} is not in the history"),
         )
     })
 }
@@ -63,10 +63,11 @@ pub(crate) fn configuration(entry: &HistoryEntry) -> Result<Element, Failure> {
     let Some(text) = &entry.configuration else {
         return Err(Failure::new(
             CrmExit::NO_SUCH,
-            format!("the configuration after change {number} is not kept any more"),
+            format!("the configuration after change {number} is no longer stored"),
         )
         .cure(
-            "the newest 50 are kept (together at most 4 MiB); crm cib show tells what a change was",
+            "only the latest 50 are stored (at most 4 MiB in total); crm cib show describes a \
+             change",
         ));
     };
     parse(text.as_bytes(), &Limits::STORED)

@@ -4,8 +4,8 @@
 use crate::xml::Element;
 
 /// The suggested alternative.
-pub(crate) const INSTEAD: &str = "let one machine have the disk and export it to the others (cib-examples/nfs-drbd.crm), or leave this cluster to \
-     Pacemaker";
+pub(crate) const INSTEAD: &str = "mount the disk on one node and export it to the others (cib-examples/nfs-drbd.crm), or keep \
+     this cluster on Pacemaker";
 
 /// Returns why the resource can never start, or `None` if it does not need Corosync.
 pub(crate) fn needed(primitive: &Element) -> Option<&'static str> {
@@ -18,8 +18,8 @@ pub(crate) fn needed(primitive: &Element) -> Option<&'static str> {
         _ => return None,
     }
     Some(
-        "it needs Corosync, and there is none here: no distributed lock manager (dlm), and so no GFS2, no OCFS2 and no clustered \
-         LVM",
+        "it needs Corosync, which is not available: the distributed lock manager (dlm), GFS2, \
+         OCFS2 and clustered LVM are unsupported",
     )
 }
 

@@ -71,7 +71,7 @@ pub(crate) fn no_instance(facts: &Facts, rsc: RscIdx, id: &str) -> Result<(), Fa
             CrmExit(OcfExit::INVALID_PARAM.0),
             format!("Cannot operate on clone resource instance '{id}'"),
         )
-        .cure(format!("name the clone, or {}", it.xml_id)));
+        .cure(format!("specify the clone, or {}", it.xml_id)));
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ pub(super) async fn run(place: &Place, call: &Invocation) -> Outcome {
         // A device stays registered as long as it is configured.
         "stop" => return Outcome::done(OcfExit::OK.0),
         task => {
-            let why = format!("a fence device has no action {task}");
+            let why = format!("fence devices do not support the action {task}");
             return Outcome::failed(ExecStatus::NotSupported, OcfExit::UNIMPLEMENTED, why);
         }
     };
@@ -38,7 +38,7 @@ pub(super) async fn run(place: &Place, call: &Invocation) -> Outcome {
         Ok(code) => {
             let text = text.trim();
             let why = if text.is_empty() {
-                format!("{} ended with {code}", device.agent)
+                format!("{} exited with status {code}", device.agent)
             } else {
                 text.to_owned()
             };

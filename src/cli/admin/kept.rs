@@ -55,7 +55,7 @@ pub(crate) struct Missing {
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let node = self.node.as_deref().unwrap_or("the other nodes");
-        write!(f, "what {node} decided is missing: {}", self.why)
+        write!(f, "transitions from {node} are missing: {}", self.why)
     }
 }
 
@@ -102,7 +102,7 @@ pub(crate) fn list(access: &mut dyn Access, data: &Path, last: usize) -> Result<
             InputsTold::Failed(why) => all.missing.push(Missing { node: name, why }),
             InputsTold::Piece { .. } => all.missing.push(Missing {
                 node: name,
-                why: "its answer is not to what was asked".to_owned(),
+                why: "unexpected response".to_owned(),
             }),
         }
     }
@@ -123,8 +123,10 @@ fn here(data: &Path) -> Result<All, Failure> {
     let names = saved::dated(data).map_err(|error| {
         let failure = Failure::from(error);
         let text = format!("{}: {failure}", folder.display());
-        Failure::new(failure.exit, text)
-            .cure("with a running daemon everybody who may read the configuration sees transitions; without one, root does")
+        Failure::new(failure.exit, text).cure(
+            "without a running daemon only root can list transitions; with one, any user who \
+                 can read the configuration can",
+        )
     })?;
     let found = names.into_iter().map(|(at, name)| {
         let since = at.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
@@ -167,7 +169,9 @@ pub(crate) fn fetch(access: &mut dyn Access, node: &str, name: Name) -> Result<S
         };
         let told = question(access, request)?.pop().map(|it| it.told);
         let why = match told {
-            Some(InputsTold::Piece { of, .. }) if of > MOST => format!("{of} bytes are too many"),
+            Some(InputsTold::Piece { of, .. }) if of > MOST => {
+                format!("input too large ({of} bytes)")
+            }
             Some(InputsTold::Piece { bytes, of }) => {
                 let bytes = STANDARD.decode(bytes);
                 let bytes = bytes.map_err(|e| Failure::new(CrmExit::PROTOCOL, e.to_string()))?;
@@ -178,14 +182,16 @@ pub(crate) fn fetch(access: &mut dyn Access, node: &str, name: Name) -> Result<S
                 return saved::unpacked(name, &packed).map_err(|error| broken(name, &error));
             }
             Some(InputsTold::Failed(why)) => why,
-            _ => "its answer is not to what was asked".to_owned(),
+            _ => "unexpected response".to_owned(),
         };
-        let text = format!("{node} does not tell what it decided on in {name}: {why}");
-        return Err(Failure::new(CrmExit::NO_SUCH, text).cure("crm history lists what is kept"));
+        let text = format!("failed to fetch scheduler input {name} from {node}: {why}");
+        return Err(
+            Failure::new(CrmExit::NO_SUCH, text).cure("crm history lists the archived transitions")
+        );
     }
 }
 
 fn broken(name: Name, error: &saved::Error) -> Failure {
     Failure::new(CrmExit::NO_INPUT, format!("{name}: {error}"))
-        .cure("crm history lists what is kept")
+        .cure("crm history lists the archived transitions")
 }

@@ -96,7 +96,8 @@ pub(crate) fn load(
     if !strangers.is_empty() {
         let strangers = strangers.join(", ");
         notes.push(format!(
-            "{name} speaks of nodes that this cluster does not have; what it says of them was left out: {strangers}"
+            "{name} refers to nodes that are not in this cluster; their entries were left out: \
+             {strangers}"
         ));
     }
     if how == How::Replace {
@@ -239,7 +240,7 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
             None => {
                 return Err(Failure::new(
                     CrmExit::DATA,
-                    format!("{file}: <{tag}> is no object of the configuration"),
+                    format!("{file}: <{tag}> is not a configuration object"),
                 )
                 .cure("load a <cib>, a <configuration>, one of its sections, or an object"));
             }
@@ -252,7 +253,7 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
             return Err(Failure::new(
                 CrmExit::CONFIG,
                 format!(
-                    "{file}: line {}: <{}> is no section of a configuration",
+                    "{file}: line {}: <{}> is not a configuration section",
                     section.line(),
                     section.tag()
                 ),
@@ -272,13 +273,13 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
                 return Err(Failure::new(
                     CrmExit::CONFIG,
                     format!(
-                        "{file}: line {}: <{}> does not belong into <{}>",
+                        "{file}: line {}: <{}> is not allowed in <{}>",
                         element.line(),
                         element.tag(),
                         section.tag()
                     ),
                 )
-                .cure("remove it, or put it where it belongs"));
+                .cure("remove it, or move it to the correct section"));
             };
             let mut element = element.clone();
             // Schemas before 2.0 used this type for members.

@@ -67,7 +67,7 @@ pub(crate) fn relocate(
         (None, None) => {
             return Err(Failure::new(
                 CrmExit::NO_SUCH,
-                format!("{id:?} runs nowhere, so it can't move away"),
+                format!("cannot move {id:?} away: it is not running"),
             )
             .cure(format!("name the node: crm resource move {id} NODE")));
         }
@@ -81,7 +81,8 @@ pub(crate) fn relocate(
     let changed = put(access, id, &node, prefer, aim.until.as_deref())?;
     let waits = out_of_use(&facts, &node).filter(|_| prefer).map(|state| {
         format!(
-            "{node} {state}: {id} goes there as soon as it can, unless crm resource clear {id} comes first"
+            "{node} {state}: {id} will move there when the node is available, unless you run crm \
+             resource clear {id} first"
         )
     });
     let until = aim

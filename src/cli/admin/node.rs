@@ -181,7 +181,7 @@ pub(crate) fn local_node(access: &mut dyn Access) -> Result<String, Failure> {
         return Ok(remote.to_string());
     }
     own_name(&status)
-        .ok_or_else(|| Failure::new(CrmExit::NO_SUCH, "this node is no member of its cluster"))
+        .ok_or_else(|| Failure::new(CrmExit::NO_SUCH, "this node is not a member of the cluster"))
 }
 
 /// Returns the local node's name for interactive commands. With a CIB file, the user must specify
@@ -189,14 +189,13 @@ pub(crate) fn local_node(access: &mut dyn Access) -> Result<String, Failure> {
 pub(crate) fn local_name(access: &mut dyn Access) -> Result<String, Failure> {
     if !access.live() {
         return Err(
-            Failure::usage("which node? A CIB file does not tell which one is this")
-                .cure("name the node"),
+            Failure::usage("cannot determine the local node from a CIB file").cure("name the node"),
         );
     }
     own_name(&cluster_status(access)?).ok_or_else(|| {
         Failure::new(
             CrmExit::NO_SUCH,
-            "this node is no member of its cluster any more",
+            "this node is no longer a member of the cluster",
         )
     })
 }

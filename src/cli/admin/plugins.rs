@@ -9,8 +9,8 @@ const INSTEAD: &[(&str, &str)] = &[
     ),
     (
         "external/ipmi",
-        "stonith:fence_ipmilan params ip=... username=... password=... lanplus=1 pcmk_host_list=NODE (ipaddr, userid and \
-         passwd of before)",
+        "stonith:fence_ipmilan params ip=... username=... password=... lanplus=1 \
+         pcmk_host_list=NODE (formerly ipaddr, userid and passwd)",
     ),
     (
         "external/ec2",
@@ -95,7 +95,7 @@ const INSTEAD: &[(&str, &str)] = &[
     ("wti_", "stonith:fence_wti params ip=... password=..."),
     (
         "meatware",
-        "nothing: a person who has switched a node off says so with stonith_admin --confirm NODE",
+        "no device: after powering a node off, confirm it with stonith_admin --confirm NODE",
     ),
 ];
 

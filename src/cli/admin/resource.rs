@@ -308,7 +308,8 @@ pub(crate) fn set_role(access: &mut dyn Access, id: &str, role: &str) -> Result<
     if !facts.rscs[facts.top_of(rsc)].flags.promotable {
         let text = format!("{id} is not promotable");
         return Err(Failure::new(CrmExit::CONFIG, text).cure(format!(
-            "crm configure clone NAME {id} meta promotable=true, if its agent can be promoted"
+            "if its agent supports promotion, run: crm configure clone NAME {id} meta \
+             promotable=true"
         )));
     }
     set_meta(access, &[id.to_owned()], "target-role", role)

@@ -36,7 +36,7 @@ pub(crate) fn restart(access: &mut dyn Access, ids: &[String]) -> Result<(), Fai
 }
 
 fn require_live(access: &dyn Access) -> Result<(), Failure> {
-    let message = "a resource can't be restarted in a CIB file";
+    let message = "cannot restart a resource in a CIB file";
     match access.live() {
         true => Ok(()),
         false => Err(Failure::new(CrmExit::DISCONNECTED, message)),
@@ -178,15 +178,15 @@ fn until(
         };
         quiet = if plan::is_settled(&cib) { quiet + 1 } else { 0 };
         let why = if quiet >= QUIET {
-            "the cluster has nothing more to do"
+            "the cluster is idle"
         } else if clock::Mono::now() >= end {
-            "10 minutes are over"
+            "timed out after 10 minutes"
         } else {
             waiting.show(&format!("{what} of {busy}"));
             waiting.pause(Duration::from_millis(100))?;
             continue;
         };
-        let text = format!("the {what} of {busy:?} did not come: {why}");
+        let text = format!("failed to {what} {busy:?}: {why}");
         let exit = if quiet >= QUIET {
             CrmExit::ERROR
         } else {

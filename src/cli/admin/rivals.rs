@@ -60,13 +60,16 @@ impl Rival {
         let Rival {
             whose, name, value, ..
         } = self;
-        let alone = || "left alone by the cluster".to_owned();
+        let alone = || "unmanaged".to_owned();
         let (state, end) = match name.as_str() {
             "target-role" => (value.to_lowercase(), format!("start {whose}")),
             "maintenance" => (alone(), format!("maintenance {whose} off")),
             _ => (alone(), format!("manage {whose}")),
         };
-        format!("{whose} stays {state} by its own {name}={value}, until: crm resource {end}")
+        format!(
+            "{whose} stays {state} because of its own {name}={value}; to change that, run: crm \
+             resource {end}"
+        )
     }
 }
 
@@ -140,8 +143,8 @@ fn holding(cib: &Cib, asked: Asked<'_>) -> Vec<String> {
         lines.extend(held.map(|(_, it)| it.line()));
     }
     if facts_of(cib).options.maintenance_mode {
-        let line =
-            "the cluster is in maintenance, and leaves everything alone until: crm maintenance off";
+        let line = "the cluster is in maintenance mode and manages no resources; to change that, run: \
+             crm maintenance off";
         lines.push(line.to_owned());
     }
     lines

@@ -15,7 +15,9 @@ use crate::{
 /// Validates a shadow CIB name.
 pub(crate) fn checked(name: &str) -> Result<(), Failure> {
     if name.is_empty() || name.contains('/') {
-        return Err(Failure::usage(format!("{name:?} is no name for a copy")));
+        return Err(Failure::usage(format!(
+            "{name:?} is not a valid shadow CIB name"
+        )));
     }
     Ok(())
 }
@@ -34,7 +36,7 @@ pub(crate) fn read(name: &OsStr) -> Result<Cib, Failure> {
             exit,
             format!("Could not access shadow instance '{shown}': {text}"),
         )
-        .cure(format!("it would be the file {}", file.display()))
+        .cure(format!("expected it in the file {}", file.display()))
     })?;
     Cib::parse(&bytes, &Limits::CIB)
         .map_err(|error| Failure::new(CrmExit::DATA, format!("{}: {error}", file.display())))

@@ -14,7 +14,7 @@ pub(crate) type Change = (String, Option<String>);
 /// Returns the error for an unknown ticket.
 pub(crate) fn no_ticket(id: &str) -> Failure {
     Failure::new(CrmExit::NO_SUCH, format!("No such ticket '{id}'"))
-        .cure("`crm_ticket --raw` lists the tickets that are known")
+        .cure("`crm_ticket --raw` lists the known tickets")
 }
 
 /// Returns a ticket's state element.
@@ -46,19 +46,20 @@ pub(crate) fn no_attribute(id: &str, name: &str) -> Failure {
 fn grant_needs_force(id: &str) -> Failure {
     Failure::new(
         CrmExit::INSUFFICIENT_PRIV,
-        format!("whether ticket {id} is granted to another site already can't be seen from here"),
+        format!("cannot verify whether ticket {id} is already granted to another site"),
     )
-    .cure("say --force when it is granted nowhere else")
+    .cure("use --force if it is not granted anywhere else")
 }
 
 /// Revoking can cause fencing, so the operator must confirm it.
 pub(crate) fn revoke_needs_force(id: &str) -> Failure {
     Failure::new(
         CrmExit::INSUFFICIENT_PRIV,
-        format!("without ticket {id} the loss-policy of what depends on it is carried out"),
+        format!("revoking ticket {id} triggers the loss-policy of the resources that depend on it"),
     )
     .cure(format!(
-        "see `crm_ticket -t {id} --constraints`; --standby stops resources in order first; --force if it is meant"
+        "see `crm_ticket -t {id} --constraints`; use --standby to stop the resources gracefully \
+         first, or --force to revoke anyway"
     ))
 }
 
@@ -81,8 +82,10 @@ pub(crate) fn change(
     }
     if let Some((name, _)) = changes.iter().find(|(name, _)| !is_id(name)) {
         return Err(
-            Failure::usage(format!("a ticket can't have an attribute {name:?}"))
-                .cure("begin with a letter or _, then letters, digits, and . _ - only"),
+            Failure::usage(format!("invalid ticket attribute name {name:?}")).cure(
+                "a name must begin with a letter or _ and contain only letters, digits and . \
+                     _ -",
+            ),
         );
     }
     let root = access.cib()?.into_root();

@@ -28,7 +28,7 @@ pub(crate) fn ready(access: &mut dyn Access, seconds: u64) -> Result<(), Failure
     loop {
         match access.cib() {
             Err(failure) if failure.exit == CrmExit::DISCONNECTED && Mono::now() < end => {
-                waiting.show("the daemon does not answer yet");
+                waiting.show("the daemon is not responding yet");
                 waiting.pause(PAUSE)?;
             }
             Err(failure) => return Err(failure),
@@ -87,12 +87,10 @@ fn is_of_use(access: &mut dyn Access) -> Result<(), Failure> {
     if deeds.is_empty() {
         return Ok(());
     }
-    let text = format!(
-        "the cluster does this again and again, and nothing comes of it: {}",
-        deeds.join(", ")
-    );
+    let text = format!("actions are repeating without effect: {}", deeds.join(", "));
     Err(Failure::new(CrmExit::ERROR, text).cure(
-        "crm explain RESOURCE says why it is wanted; crm resource refresh RESOURCE has it looked at anew",
+        "run crm explain RESOURCE to see why they are scheduled, or crm resource refresh RESOURCE \
+         to probe again",
     ))
 }
 

@@ -9,18 +9,19 @@ use super::Committing;
 /// `crm import`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "It reads CIBs (older schemas and pe-input-N.bz2, too), files of the crm shell, corosync.conf and keepalived.conf.\n\
-        Notes say for each line what became of it, or what there is instead.\n\n\
-        Without --apply, it changes nothing: it prints a configuration in the crm shell's language, with the notes as comments.\n\
-        Read and correct that, and load it with crm configure load update FILE.\n\n\
-        NODE=FILE says which node a keepalived.conf is for; without NODE, its router_id or its lines with @ say so.\n\
-        With --mixed, the cluster speaks VRRP with machines that still run keepalived. Import again without it when the last\n\
-        one has joined: the addresses stay where they are.\n\n\
-        Examples:\n  crm import /etc/corosync/corosync.conf /var/lib/pacemaker/cib/cib.xml\n  \
-        crm import lb1=keepalived-lb1.conf lb2=keepalived-lb2.conf > cluster.crm\n  \
-        crm import --mixed lb1=keepalived-lb1.conf lb2=keepalived-lb2.conf --apply\n  \
-        crm import keepalived.conf --apply --dry-run\n  crm import cib.xml --apply --safe\n  \
-        crm import pe-input-12.bz2 --json | jq '.notes[] | select(.verdict == \"no equivalent\")'"
+    after_help = "Reads CIBs (including older schemas and pe-input-N.bz2), crm shell files, corosync.conf \
+         and keepalived.conf.\nNotes explain how each line was converted, or what to use \
+         instead.\n\nWithout --apply, nothing is changed: the configuration is printed in crm \
+         shell syntax, with the notes as comments.\nReview and correct it, then load it with crm \
+         configure load update FILE.\n\nNODE=FILE assigns a keepalived.conf to a node; without \
+         NODE, the node is taken from its router_id or its @ lines.\nWith --mixed, the cluster \
+         runs VRRP with hosts that still run keepalived. Import again without it once the \
+         last\nhost has joined; the addresses do not move.\n\nExamples:\n  crm import \
+         /etc/corosync/corosync.conf /var/lib/pacemaker/cib/cib.xml\n  crm import \
+         lb1=keepalived-lb1.conf lb2=keepalived-lb2.conf > cluster.crm\n  crm import --mixed \
+         lb1=keepalived-lb1.conf lb2=keepalived-lb2.conf --apply\n  crm import keepalived.conf \
+         --apply --dry-run\n  crm import cib.xml --apply --safe\n  crm import pe-input-12.bz2 \
+         --json | jq '.notes[] | select(.verdict == \"no equivalent\")'"
 )]
 pub struct Import {
     /// Files to read; - is standard input
@@ -46,14 +47,15 @@ pub struct Import {
 /// `crm watch`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "It runs beside Pacemaker and changes nothing there: it reads the CIB, and decides what it would do itself.\n\
-        It compares that with what Pacemaker's own crm_simulate decides on the same CIB.\n\
-        Where crm_simulate is not installed, it compares with what the cluster does next.\n\
-        Each difference is shown once, and once more when it is gone.\n\n\
-        With --once, the exit code is 0 when the decisions are the same, and 1 when they differ.\n\
-        It is 2 when all differences come from known changes between Pacemaker 2.1 and 3.0.\n\n\
-        Examples:\n  systole watch\n  systole watch --once --scores\n  systole watch --file /tmp/cib.xml --interval 10\n  \
-        systole watch --folder /var/lib/pacemaker/pengine --once --json\n  systole watch --command '/usr/sbin/cibadmin --query --local'"
+    after_help = "Runs alongside Pacemaker without changing anything: it reads the CIB and computes its \
+         own transition.\nIt compares the result with that of Pacemaker's crm_simulate for the \
+         same CIB.\nIf crm_simulate is not installed, it compares with the cluster's next \
+         actions.\nEach difference is reported when it appears and when it is resolved.\n\nWith \
+         --once, the exit code is 0 if the decisions match and 1 if they differ.\nIt is 2 if all \
+         differences are due to known changes between Pacemaker 2.1 and 3.0.\n\nExamples:\n  \
+         systole watch\n  systole watch --once --scores\n  systole watch --file /tmp/cib.xml \
+         --interval 10\n  systole watch --folder /var/lib/pacemaker/pengine --once --json\n  \
+         systole watch --command '/usr/sbin/cibadmin --query --local'"
 )]
 pub struct Watch {
     /// Poll this file for the CIB

@@ -47,7 +47,9 @@ pub enum Cluster {
     /// Change the addresses of a node: one per network, the preferred one first
     #[command(
         name = "set-address",
-        after_help = "The node listens at the new addresses at once, without a restart, and at the old ones for half a minute more.\n\nExamples:\n  crm cluster set-address node1 192.0.2.11 198.51.100.11\n  crm cluster set-address node1 192.0.2.11:5405"
+        after_help = "The node listens on the new addresses immediately, without a restart, and on the old \
+             ones for another 30 seconds.\n\nExamples:\n  crm cluster set-address node1 \
+             192.0.2.11 198.51.100.11\n  crm cluster set-address node1 192.0.2.11:5405"
     )]
     SetAddress {
         /// The node
@@ -62,7 +64,10 @@ pub enum Cluster {
     /// Replace the key and certificate of a running node; the old ones are rejected afterwards
     #[command(
         name = "rotate-certificate",
-        after_help = "Nodes also do it by themselves, when a third of a certificate's time is left (option certificate-days).\n\nExamples:\n  crm cluster rotate-certificate\n  crm cluster rotate-certificate node2\n  crm cluster rotate-certificate --all\n  crm cluster rotate-certificate --authority"
+        after_help = "Nodes also rotate their certificates automatically when a third of the lifetime \
+             remains (option certificate-days).\n\nExamples:\n  crm cluster rotate-certificate\n  \
+             crm cluster rotate-certificate node2\n  crm cluster rotate-certificate --all\n  crm \
+             cluster rotate-certificate --authority"
     )]
     RotateCertificate {
         /// Node (default: this node)

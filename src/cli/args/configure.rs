@@ -79,7 +79,10 @@ pub enum Configure {
     RscTicket(Words),
     /// Set or delete cluster options
     #[command(
-        after_help = "property NAME=VALUE ...\n\nWithout a value, the option is deleted, and its default is in force again.\n\nExamples:\n  crm configure property no-quorum-policy=freeze\n  crm configure property maintenance-mode=true\n  crm configure property maintenance-mode=          (deletes it)"
+        after_help = "property NAME=VALUE ...\n\nAn empty value deletes the option and restores its \
+             default.\n\nExamples:\n  crm configure property no-quorum-policy=freeze\n  crm \
+             configure property maintenance-mode=true\n  crm configure property \
+             maintenance-mode=          (deletes it)"
     )]
     Property(Words),
     /// Set or delete resource defaults
@@ -139,7 +142,8 @@ pub enum Configure {
     #[command(
         alias = "remove",
         alias = "rm",
-        after_help = "Example:\n  crm configure delete vip\n\nA resource that runs is not deleted; stop it first, or use --force."
+        after_help = "Example:\n  crm configure delete vip\n\nA running resource is not deleted; stop it \
+             first, or use --force."
     )]
     Delete {
         /// Ids of the objects
@@ -171,7 +175,10 @@ pub enum Configure {
     },
     /// Load objects from a file
     #[command(
-        after_help = "update adds the file's objects, or replaces those of the same id.\nreplace (or push) also deletes all that the file does not have.\n\nExamples:\n  crm configure load update web.crm\n  crm configure load replace - < everything.crm\n  crm configure load xml update cib.xml"
+        after_help = "update adds the file's objects and replaces those with the same id.\nreplace (or \
+             push) also deletes all objects that are not in the file.\n\nExamples:\n  crm \
+             configure load update web.crm\n  crm configure load replace - < everything.crm\n  \
+             crm configure load xml update cib.xml"
     )]
     Load {
         /// [xml] update|replace|push FILE; - is standard input
@@ -201,8 +208,9 @@ pub enum Configure {
     Verify,
     /// Delete the whole configuration, except the nodes
     #[command(
-        after_help = "At a terminal, it first shows what will be done, and asks.\n\n\
-            Examples:\n  crm configure erase\n  crm configure erase --dry-run\n  crm -F configure erase"
+        after_help = "On a terminal, first shows the planned actions and asks for \
+             confirmation.\n\nExamples:\n  crm configure erase\n  crm configure erase \
+             --dry-run\n  crm -F configure erase"
     )]
     Erase {
         /// Commit options
@@ -211,15 +219,16 @@ pub enum Configure {
     },
     /// Show uncommitted changes
     #[command(
-        after_help = "Example:\n  crm configure diff          (at a prompt: what commit would do)"
+        after_help = "Example:\n  crm configure diff          (interactive: shows what commit would change)"
     )]
     Diff,
     /// Commit pending changes to the cluster
     #[command(
-        after_help = "At a prompt, it first shows what will be done, and asks.\n\n\
-        Examples:\n  crm configure commit                        (at a prompt, or in a file of commands)\n  \
-        crm configure commit --dry-run              what would be done, interrupted, lost\n  \
-        crm configure commit --confirm-within 5m    taken back unless crm configure confirm comes in time"
+        after_help = "In the interactive shell, first shows the planned actions and asks for \
+             confirmation.\n\nExamples:\n  crm configure commit                        \
+             (interactive, or in a command file)\n  crm configure commit --dry-run              \
+             shows planned actions, downtime and losses\n  crm configure commit --confirm-within \
+             5m    rolls back unless crm configure confirm is run in time"
     )]
     Commit {
         /// force: commit even if there are warnings
@@ -240,7 +249,8 @@ pub enum Configure {
     Undo(Undo),
     /// Discard pending changes and reload the configuration
     #[command(
-        after_help = "Example:\n  crm configure refresh       (at a prompt: what others changed meanwhile)"
+        after_help = "Example:\n  crm configure refresh       (interactive: picks up changes made by \
+             others)"
     )]
     Refresh,
     /// Upgrade the configuration to the latest schema
@@ -252,7 +262,7 @@ pub enum Configure {
     /// Show what the cluster would do if pending changes were committed
     #[command(
         alias = "ptest",
-        after_help = "Example:\n  crm configure simulate      (at a prompt, before commit)"
+        after_help = "Example:\n  crm configure simulate      (interactive, before commit)"
     )]
     Simulate,
     /// Show values of cluster options, defaults included

@@ -121,7 +121,13 @@ pub struct Trace {
     subcommand_required = false,
     args_conflicts_with_subcommands = true,
     disable_help_subcommand = true,
-    after_help = "Each transition is kept on the node that was the coordinator then, and all are listed; those of other nodes have their node in front.\nIts file is pe-input-NUMBER.bz2, or pe-warn- or pe-error- when something was wrong.\nThe options pe-input-series-max, pe-warn-series-max and pe-error-series-max say how many are kept.\n\nExamples:\n  crm history\n  crm history --last 50 --json\n  crm explain --transition 7\n  crm explain --transition node2:7\n  systole simulate -R -x /var/lib/systole/pengine/pe-input-7.bz2"
+    after_help = "Each transition is stored on the node that was DC at the time. All are listed; those of \
+         other nodes are prefixed with the node name.\nThe file is pe-input-NUMBER.bz2, or \
+         pe-warn- or pe-error- if there were warnings or errors.\nThe options \
+         pe-input-series-max, pe-warn-series-max and pe-error-series-max set how many are \
+         stored.\n\nExamples:\n  crm history\n  crm history --last 50 --json\n  crm explain \
+         --transition 7\n  crm explain --transition node2:7\n  systole simulate -R -x \
+         /var/lib/systole/pengine/pe-input-7.bz2"
 )]
 pub struct History {
     /// The subcommand; omit it to list the latest transitions
@@ -213,7 +219,8 @@ pub enum Past {
     /// Interactive: limit later commands to the transitions in a time range
     #[command(
         alias = "timeframe",
-        after_help = "Examples (at a prompt):\n  limit \"2026-11-27 10:00\" \"2026-11-27 12:00\"\n  limit \"2026-11-27 10:00\"\n  limit"
+        after_help = "Examples (interactive):\n  limit \"2026-11-27 10:00\" \"2026-11-27 12:00\"\n  limit \
+             \"2026-11-27 10:00\"\n  limit"
     )]
     Limit {
         /// Start time, in ISO 8601; omit it to remove the limit
@@ -223,14 +230,14 @@ pub enum Past {
     },
     /// Interactive: hide later output that matches a regular expression
     #[command(
-        after_help = "Examples (at a prompt):\n  exclude monitor\n  exclude\n  exclude clear"
+        after_help = "Examples (interactive):\n  exclude monitor\n  exclude\n  exclude clear"
     )]
     Exclude {
         /// The expression, or clear to hide nothing; omit it to show the current filter
         pattern: Option<String>,
     },
     /// Interactive: set the number of actions shown per transition
-    #[command(after_help = "Example (at a prompt):\n  detail 10")]
+    #[command(after_help = "Example (interactive):\n  detail 10")]
     Detail {
         /// Number of actions
         count: usize,

@@ -54,15 +54,19 @@ pub(crate) fn seconds(text: &str) -> Result<u64, String> {
     let seconds = iso.or_else(plain).filter(|seconds| *seconds > 0);
     seconds
         .and_then(|seconds| u64::try_from(seconds).ok())
-        .ok_or_else(|| format!("{text:?} is no time: write for example 90s, 5m, 2h or PT1H"))
+        .ok_or_else(|| {
+            format!("{text:?} is not a valid duration: use for example 90s, 5m, 2h or PT1H")
+        })
 }
 
 /// `crm undo`.
 #[derive(Debug, Args)]
-#[command(after_help = "Said again, it takes back the change before that one.\n\
-        Nodes that joined or left since stay as they are, and so does what agents and fence handlers wrote.\n\
-        The command first shows what will be done; at a terminal, it asks.\n\n\
-        Examples:\n  crm undo\n  crm undo --dry-run\n  crm cib log                 all changes; crm cib rollback returns to any of them")]
+#[command(
+    after_help = "Run it again to roll back the change before that.\nNode membership and the state written by \
+     agents and fence handlers are not rolled back.\nThe command first shows the planned actions; \
+     on a terminal, it asks for confirmation.\n\nExamples:\n  crm undo\n  crm undo --dry-run\n  \
+     crm cib log                 lists all changes; crm cib rollback returns to any of them"
+)]
 pub struct Undo {
     /// Commit options
     #[command(flatten)]
@@ -72,11 +76,12 @@ pub struct Undo {
 /// `crm apply`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The file holds the whole configuration, in the crm shell's language or as XML.\n\
-        What it does not name is deleted, except nodes and what agents and fence handlers wrote.\n\
-        The command first shows what will be done; at a terminal, it asks.\n\n\
-        Examples:\n  crm apply -f cluster.crm\n  crm apply -f cluster.crm --dry-run --json\n  \
-        crm apply -f cluster.xml --yes --safe --comment \"change 4711\"\n  crm apply -f cluster.crm --confirm-within 5m"
+    after_help = "The file holds the complete configuration, in crm shell syntax or as XML.\nObjects that \
+         are not in it are deleted, except nodes and the state written by agents and fence \
+         handlers.\nThe command first shows the planned actions; on a terminal, it asks for \
+         confirmation.\n\nExamples:\n  crm apply -f cluster.crm\n  crm apply -f cluster.crm \
+         --dry-run --json\n  crm apply -f cluster.xml --yes --safe --comment \"change 4711\"\n  \
+         crm apply -f cluster.crm --confirm-within 5m"
 )]
 pub struct Apply {
     /// The file; - is standard input
@@ -92,8 +97,9 @@ pub struct Apply {
 pub enum Cib {
     /// List configuration changes, newest last
     #[command(
-        after_help = "Every node keeps the newest 500 changes, and for the newest 50 (at most 4 MiB) the whole configuration.\n\n\
-        Examples:\n  crm cib log\n  crm cib log -n 3\n  crm cib log --json"
+        after_help = "Every node stores the latest 500 changes, and the complete configuration for the \
+             latest 50 (at most 4 MiB).\n\nExamples:\n  crm cib log\n  crm cib log -n 3\n  crm \
+             cib log --json"
     )]
     Log {
         /// Number of latest changes to show
@@ -122,7 +128,8 @@ pub enum Cib {
     },
     /// Compare the configurations after two changes
     #[command(
-        after_help = "Examples:\n  crm cib diff 12 17\n  crm cib diff 12            against what is in force\n  crm cib diff 12 17 --xml"
+        after_help = "Examples:\n  crm cib diff 12 17\n  crm cib diff 12            against the current \
+             configuration\n  crm cib diff 12 17 --xml"
     )]
     Diff {
         /// First change number; omit it to compare the active shadow CIB with the cluster
@@ -135,9 +142,9 @@ pub enum Cib {
     },
     /// Create a shadow CIB and switch to it
     #[command(
-        after_help = "At a prompt, later commands work on the copy, until cib use.\n\
-        For other tools, name the copy in the environment variable CIB_shadow.\n\n\
-        Examples:\n  crm cib new test\n  crm cib new test empty"
+        after_help = "In the interactive shell, later commands use the shadow CIB until cib use.\nFor \
+             other tools, set the environment variable CIB_shadow to its name.\n\nExamples:\n  \
+             crm cib new test\n  crm cib new test empty"
     )]
     New {
         /// Name of the shadow CIB
@@ -146,7 +153,7 @@ pub enum Cib {
         words: Vec<String>,
     },
     /// Interactive: switch to a shadow CIB, or back to the cluster (live)
-    #[command(after_help = "Examples (at a prompt):\n  cib use test\n  cib use live")]
+    #[command(after_help = "Examples (interactive):\n  cib use test\n  cib use live")]
     Use {
         /// Shadow CIB (default: the live cluster)
         name: Option<String>,
@@ -185,9 +192,10 @@ pub enum Cib {
     },
     /// Roll back to the configuration after a given change, keeping the node list
     #[command(
-        after_help = "Nodes that joined or left since stay as they are, and so does what agents and fence handlers wrote.\n\
-        The command first shows what will be done; at a terminal, it asks.\n\n\
-        Examples:\n  crm cib rollback 12\n  crm cib rollback 12 --dry-run\n  crm cib rollback 12 --yes --confirm-within 5m"
+        after_help = "Node membership and the state written by agents and fence handlers are not rolled \
+             back.\nThe command first shows the planned actions; on a terminal, it asks for \
+             confirmation.\n\nExamples:\n  crm cib rollback 12\n  crm cib rollback 12 \
+             --dry-run\n  crm cib rollback 12 --yes --confirm-within 5m"
     )]
     Rollback {
         /// Change number, as shown by crm cib log
@@ -206,14 +214,16 @@ pub enum Cib {
     clippy::struct_excessive_bools,
     reason = "independent switches of a command line"
 )]
-#[command(after_help = "Each failure is tried on a copy of the live state.\n\
-        You see what survives, what moves where, what is lost and why, and which capacity is left.\n\
-        The exit code is 113 when a service would be lost.\n\n\
-        With --really, the node goes into standby until all has settled, and online again; with --fence, it is fenced.\n\
-        The times measured are compared with those expected.\n\
-        If a service would be lost, nothing is done without --force.\n\n\
-        Examples:\n  crm drill --node n1\n  crm drill --all-single-failures --json\n  crm drill --site a\n  \
-        crm drill --by rack --site r7\n  crm drill --node n1 --really\n  crm -F drill --node n1 --really --fence")]
+#[command(
+    after_help = "Each failure is simulated on a copy of the live state.\nThe report shows which services \
+     survive, move or are lost and why, and the remaining capacity.\nThe exit code is 113 if a \
+     service would be lost.\n\nWith --really, the node is put in standby until the cluster is \
+     idle, then brought online; with --fence, it is fenced.\nThe measured times are compared with \
+     the expected ones.\nIf a service would be lost, --force is required.\n\nExamples:\n  crm \
+     drill --node n1\n  crm drill --all-single-failures --json\n  crm drill --site a\n  crm drill \
+     --by rack --site r7\n  crm drill --node n1 --really\n  crm -F drill --node n1 --really \
+     --fence"
+)]
 pub struct Drill {
     /// Simulate the failure of this node
     #[arg(long, group = "failure")]
@@ -255,9 +265,9 @@ pub struct Drill {
 /// `crm doctor`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Each finding says what is wrong, why it matters, and what to type.\n\
-        The exit code is 0 without findings, 1 with warnings, 2 when something can cost a service.\n\n\
-        Examples:\n  crm doctor\n  crm doctor --json\n  crm -c cib.xml doctor"
+    after_help = "Each finding gives the problem, its impact and the command that fixes it.\nThe exit code \
+         is 0 without findings, 1 with warnings, and 2 if a finding can cause a service \
+         outage.\n\nExamples:\n  crm doctor\n  crm doctor --json\n  crm -c cib.xml doctor"
 )]
 pub struct Doctor {
     /// Print JSON

@@ -23,7 +23,7 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
     let file = source.file.as_str();
     let root = xml::parse(&source.text, &Limits::STORED).map_err(|error| {
         Broken::new(file, error.line, error.problem.to_string())
-            .cure("write the CIB anew with: cibadmin --query")
+            .cure("export the CIB again with: cibadmin --query")
     })?;
     let whole = whole(root, file)?;
     let written = whole.get("validate-with").unwrap_or_default().to_owned();
@@ -33,12 +33,12 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
         // rules/input §3.1: older CIBs are upgraded to the latest schema.
         let refused = |violation: crate::cib::Violation| {
             Broken::new(file, violation.line, violation.problem)
-                .cure("bring it to a newer schema first: cibadmin --upgrade --force")
+                .cure("upgrade it to a newer schema first: cibadmin --upgrade --force")
         };
         let violations = schema::check(&Cib::new(old.clone()));
         if let Some(violation) = violations.into_iter().next() {
             return Err(Broken::new(file, violation.line, violation.to_string())
-                .cure("correct it, or let crm_verify list all that is wrong"));
+                .cure("correct it; crm_verify lists all errors"));
         }
         new = upgrade::latest(&old).map_err(refused)?;
         if old.get("validate-with") != new.get("validate-with") {
@@ -49,11 +49,7 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
     }
     if let Some(status) = old.child("status").filter(|status| status.has_children()) {
         let at = Place::new(file, status.line());
-        draft.not_needed(
-            &at,
-            "status",
-            "what runs where is asked of the agents when a node joins",
-        );
+        draft.not_needed(&at, "status", "resources are probed when a node joins");
     }
     let Some(configuration) = new.child("configuration") else {
         return Err(Broken::new(file, old.line(), "it has no <configuration>")
@@ -77,7 +73,7 @@ fn whole(root: Element, file: &str) -> Result<Element, Broken> {
         _ if known(root.tag()) => root,
         Some(section) => Element::new(section.section()).with_child(root),
         None => {
-            let text = format!("<{}> is no part of a CIB", root.tag());
+            let text = format!("<{}> is not a CIB element", root.tag());
             return Err(Broken::new(file, root.line(), text)
                 .cure("import a <cib>, a <configuration>, one of its sections, or an object"));
         }
@@ -133,25 +129,21 @@ fn tell(old: &Element, ids: &BTreeMap<&str, &Element>, file: &str, draft: &mut D
         draft.not_needed(
             &at,
             what,
-            "a node is there when it has joined; what is said of it is kept",
+            "nodes are added by joining; their attributes are kept",
         );
         return;
     }
     let found = old.id().and_then(|id| ids.get(id).copied());
     match found {
         Some(_) if plugins::tell(&at, &old.without_children(), draft) => {}
-        None => draft.nothing(
-            &at,
-            what,
-            "today's schema has nothing like it, and it is left out",
-        ),
-        Some(found) if found == old => draft.became(&at, what, format!("{what}, as it is")),
+        None => draft.nothing(&at, what, "not supported by the current schema; left out"),
+        Some(found) if found == old => draft.became(&at, what, format!("{what}, unchanged")),
         Some(found) => {
             let tag = found.tag();
             draft.became(
                 &at,
                 what,
-                format!("{tag} {name}, in the words of today's schema"),
+                format!("{tag} {name}, converted to the current schema"),
             );
         }
     }
@@ -165,8 +157,9 @@ fn tell(old: &Element, ids: &BTreeMap<&str, &Element>, file: &str, draft: &mut D
         draft.nothing(
             &at,
             format!("ocf:pacemaker:remote in {name}"),
-            "the machine needs a certificate of this cluster in place of the shared key: `systole token --remote NAME` \
-             here, `systole remote join TOKEN` there, and then `systole remote`",
+            "the host needs a certificate from this cluster instead of the shared key: run \
+             `systole token --remote NAME` here, then `systole remote join TOKEN` and `systole \
+             remote` on that host",
         );
     }
 }
@@ -182,19 +175,19 @@ fn option(pair: &Element, schema: &str, file: &str, draft: &mut Draft) {
         return;
     }
     if OWN.contains(&name) {
-        draft.not_needed(&at, what, "the cluster sets it itself");
+        draft.not_needed(&at, what, "the cluster sets it automatically");
     } else if let Some(known) = options::find(name) {
         let new = if known.name == name {
             "the same option".to_owned()
         } else {
-            format!("the same; its name is {} today", known.name)
+            format!("the same option, now named {}", known.name)
         };
         draft.became(&at, what, new);
     } else {
         draft.nothing(
             &at,
             what,
-            "no cluster option of this name is known; it is kept and does nothing",
+            "unknown cluster option; it is kept but has no effect",
         );
     }
 }
@@ -202,7 +195,7 @@ fn option(pair: &Element, schema: &str, file: &str, draft: &mut Draft) {
 fn objects(configuration: &Element, file: &str, draft: &mut Draft) -> Result<(), Broken> {
     for section in configuration.children() {
         if !SECTIONS.contains(&section.tag()) {
-            let text = format!("<{}> is no section of a configuration", section.tag());
+            let text = format!("<{}> is not a configuration section", section.tag());
             return Err(Broken::new(file, section.line(), text).cure("remove it"));
         }
         let at = Place::new(file, section.line());
@@ -218,12 +211,10 @@ fn objects(configuration: &Element, file: &str, draft: &mut Draft) -> Result<(),
                 _ => Section::of_tag(element.tag()).filter(|place| section.is(place.section())),
             };
             let Some(place) = place else {
-                let text = format!(
-                    "<{}> does not belong into <{}>",
-                    element.tag(),
-                    section.tag()
+                let text = format!("<{}> is not allowed in <{}>", element.tag(), section.tag());
+                return Err(
+                    Broken::at(&at, text).cure("remove it, or move it to the correct section")
                 );
-                return Err(Broken::at(&at, text).cure("remove it, or put it where it belongs"));
             };
             let mut element = element.clone();
             if place == Section::Property {

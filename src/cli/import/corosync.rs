@@ -64,22 +64,27 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
             "logging" => draft.not_needed(
                 &at,
                 "logging",
-                "the daemon logs to the journal; SYSTOLE_LOG says how much",
+                "the daemon logs to the journal; SYSTOLE_LOG sets the level",
             ),
             "service" | "aisexec" | "qb" | "cmap" => {
-                draft.not_needed(&at, &section.name, "there is one program, and nothing to load");
+                draft.not_needed(
+                    &at,
+                    &section.name,
+                    "Systole is a single binary and loads no services",
+                );
             }
             "uidgid" => draft.nothing(
                 &at,
                 "uidgid",
-                "who may do what is said by access rights: crm configure role, acl_target, acl_group",
+                "use ACLs to grant access: crm configure role, acl_target, acl_group",
             ),
             "resources" | "system" => draft.nothing(
                 &at,
                 &section.name,
-                "a watchdog is named in /etc/systole/systole.toml of each node: [watchdog] device = \"/dev/watchdog\"",
+                "configure the watchdog in /etc/systole/systole.toml on each node: [watchdog] \
+                 device = \"/dev/watchdog\"",
             ),
-            name => draft.nothing(&at, name, "this section is not known; leave it out"),
+            name => draft.nothing(&at, name, "this section is not known; remove it"),
         }
     }
     others(&top, &["*"], file, draft);
@@ -106,7 +111,7 @@ fn parse(text: &str, file: &str) -> Result<Section, Broken> {
         } else if line == "}" {
             let done = open.pop().filter(|_| !open.is_empty());
             let (Some(done), Some(outer)) = (done, open.last_mut()) else {
-                return Err(Broken::new(file, number, "a } closes nothing")
+                return Err(Broken::new(file, number, "unmatched }")
                     .cure("remove it, or add the line that opens its section"));
             };
             outer.sections.push(done);
@@ -117,9 +122,9 @@ fn parse(text: &str, file: &str) -> Result<Section, Broken> {
             }
         } else {
             let text =
-                format!("{line:?} is neither `key: value` nor the begin or end of a section");
+                format!("{line:?} is neither `key: value` nor the start or end of a section");
             return Err(Broken::new(file, number, text)
-                .cure("write a colon between key and value, and { behind a section's name"));
+                .cure("put a colon between key and value, and { after a section name"));
         }
     }
     let top = open.remove(0);
@@ -153,7 +158,7 @@ fn one_node(node: &Section, file: &str, draft: &mut Draft) -> Result<Node, Broke
     rings.sort_by_key(|(key, ..)| *key);
     let Some((_, _, first)) = rings.first() else {
         return Err(Broken::at(&at, "this node has no ring0_addr")
-            .cure("write its address: ring0_addr: 192.0.2.1"));
+            .cure("add its address: ring0_addr: 192.0.2.1"));
     };
     let address = first.parse::<IpAddr>().ok();
     let number = node.get("nodeid").map(str::to_owned).or(match address {
@@ -168,7 +173,7 @@ fn one_node(node: &Section, file: &str, draft: &mut Draft) -> Result<Node, Broke
     let known = known.is_some();
     let called = name
         .as_ref()
-        .map_or("the host itself".to_owned(), |name| format!("node {name}"));
+        .map_or("the unnamed node".to_owned(), |name| format!("node {name}"));
     for (key, line, value) in &rings {
         let at = Place::new(file, *line);
         draft.became(
@@ -185,8 +190,8 @@ fn one_node(node: &Section, file: &str, draft: &mut Draft) -> Result<Node, Broke
                 let name = name.as_deref().unwrap_or(value);
                 draft.became(&at, what, format!("--name {name}"));
             }
-            "nodeid" if known => draft.became(&at, what, format!("{called}, as the CIB says")),
-            "nodeid" => draft.not_needed(&at, what, "the cluster numbers its nodes itself"),
+            "nodeid" if known => draft.became(&at, what, format!("{called}, according to the CIB")),
+            "nodeid" => draft.not_needed(&at, what, "the cluster assigns node ids automatically"),
             "quorum_votes" if value == "1" => {
                 draft.not_needed(&at, what, "each voter has one vote")
             }
@@ -200,10 +205,11 @@ fn one_node(node: &Section, file: &str, draft: &mut Draft) -> Result<Node, Broke
             "quorum_votes" => draft.nothing(
                 &at,
                 what,
-                "each voter has one vote; give weight by a witness, or make others learners",
+                "each voter has one vote; to change the balance, add a witness or make other \
+                 nodes learners",
             ),
             key if key.starts_with("ring") => {}
-            _ => draft.nothing(&at, what, "this word is not known; leave it out"),
+            _ => draft.nothing(&at, what, "this keyword is not known; remove it"),
         }
     }
     let addresses = rings
@@ -220,7 +226,8 @@ fn one_node(node: &Section, file: &str, draft: &mut Draft) -> Result<Node, Broke
 /// Returns the command line that joins a node.
 pub(super) fn join(name: &str, address: &str) -> String {
     format!(
-        "systole join --name {name} --address {address} TOKEN   # the token with: systole token"
+        "systole join --name {name} --address {address} TOKEN   # get the token with: systole \
+         token"
     )
 }
 
@@ -240,15 +247,16 @@ fn founding(nodes: &[Node], cluster: Option<&str>, port: &str, draft: &mut Draft
                 _ => format!("systole join --address {addresses} TOKEN"),
             };
             let text = format!(
-                "{step}, typed on that host: the node gets the host's name (uname -n), by which constraints know it"
+                "{step}, run on that host: the node gets the host's name (uname -n), which is the \
+                 name that constraints use"
             );
             draft.became(&node.at, format!("node {}", node.addresses[0]), text);
             let token = match number {
                 0 => "",
-                _ => "; the token with: systole token",
+                _ => "; get the token with: systole token",
             };
             draft.step(format!(
-                "{step}   # on that host, whose name the node gets{token}"
+                "{step}   # run on that host; the node takes its host name{token}"
             ));
             continue;
         };
@@ -268,17 +276,21 @@ fn totem(totem: &Section, file: &str, draft: &mut Draft) -> Result<(), Broken> {
         match key.as_str() {
             "token" => {
                 let Ok(token_ms) = value.parse::<u64>() else {
-                    return Err(
-                        Broken::at(&at, format!("{value:?} is no number of milliseconds"))
-                            .cure("write for example token: 3000"),
-                    );
+                    return Err(Broken::at(
+                        &at,
+                        format!("{value:?} is not a number of milliseconds"),
+                    )
+                    .cure("use for example token: 3000"));
                 };
                 let profile = profile(token_ms);
                 draft.became(
                     &at,
                     what,
-                    format!("profile = \"{profile}\" in /etc/systole/systole.toml of each node (silence is noticed after {})",
-                        silence(profile)),
+                    format!(
+                        "profile = \"{profile}\" in /etc/systole/systole.toml of each node (a \
+                         node failure is detected after {})",
+                        silence(profile)
+                    ),
                 );
                 if profile != "normal" {
                     draft.step(format!(
@@ -291,7 +303,7 @@ fn totem(totem: &Section, file: &str, draft: &mut Draft) -> Result<(), Broken> {
             | "crypto_type" => draft.not_needed(
                 &at,
                 what,
-                "nodes speak mutual TLS only, with a certificate of their own each",
+                "nodes always use mutual TLS, each with its own certificate",
             ),
             "transport"
             | "version"
@@ -304,14 +316,10 @@ fn totem(totem: &Section, file: &str, draft: &mut Draft) -> Result<(), Broken> {
             | "block_unlisted_ips"
             | "knet_mtu"
             | "knet_pmtud_interval" => {
-                draft.not_needed(
-                    &at,
-                    what,
-                    "nodes find each other by the addresses they joined with",
-                );
+                draft.not_needed(&at, what, "nodes use the addresses given when they joined");
             }
             "rrp_mode" | "link_mode" | "rrp_problem_count_timeout" => {
-                draft.not_needed(&at, what, "whichever of a node's addresses answers is used")
+                draft.not_needed(&at, what, "any reachable address of a node is used")
             }
             "token_coefficient"
             | "token_retransmit"
@@ -331,9 +339,9 @@ fn totem(totem: &Section, file: &str, draft: &mut Draft) -> Result<(), Broken> {
             | "miss_count_const"
             | "send_join"
             | "cancel_token_hold_on_retransmit" => {
-                draft.not_needed(&at, what, "the timing profile sets all times together");
+                draft.not_needed(&at, what, "the timing profile sets all timeouts");
             }
-            _ => draft.nothing(&at, what, "this word is not known; leave it out"),
+            _ => draft.nothing(&at, what, "this keyword is not known; remove it"),
         }
     }
     for interface in &totem.sections {
@@ -345,13 +353,9 @@ fn totem(totem: &Section, file: &str, draft: &mut Draft) -> Result<(), Broken> {
                     draft.became(&at, what, format!("port {value} in the nodes' addresses"))
                 }
                 "ringnumber" | "linknumber" | "bindnetaddr" | "mcastaddr" | "broadcast" | "ttl" => {
-                    draft.not_needed(
-                        &at,
-                        what,
-                        "nodes find each other by the addresses they joined with",
-                    );
+                    draft.not_needed(&at, what, "nodes use the addresses given when they joined");
                 }
-                _ => draft.not_needed(&at, what, "whichever of a node's addresses answers is used"),
+                _ => draft.not_needed(&at, what, "any reachable address of a node is used"),
             }
         }
     }
@@ -386,40 +390,43 @@ fn quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut Draft) {
                 draft.became(
                     &at,
                     what,
-                    "crm cluster two-node on: who has fenced the other goes on alone. It needs fence devices; without \
-                     them let a witness join",
+                    "crm cluster two-node on: the node that fences its peer continues alone. This \
+                     requires fence devices; without them, add a witness",
                 );
-                draft.step("crm cluster two-node on   # needs fence devices; or else: systole token --role witness");
+                draft.step("crm cluster two-node on   # needs fence devices; otherwise: systole token \
+                     --role witness");
             }
             "wait_for_all" if on(value) && nodes == 2 => draft.not_needed(
                 &at,
                 what,
-                "in two-node mode a node that starts waits for the other, or for crm cluster confirm-off",
+                "in two-node mode a starting node waits for its peer, or for crm cluster \
+                 confirm-off",
             ),
             "wait_for_all" if on(value) => {
-                draft.not_needed(&at, what, "nothing runs before a majority is there");
+                draft.not_needed(&at, what, "no resources start until there is quorum");
             }
             "auto_tie_breaker" | "auto_tie_breaker_node" if on(value) || key.ends_with("_node") => draft.nothing(
                 &at,
                 what,
-                "half of the votes are no majority; let a witness join: systole token --role witness",
+                "half of the votes is not a quorum; add a witness: systole token --role witness",
             ),
             "last_man_standing" | "last_man_standing_window" if on(value) || key.ends_with("_window") => draft
                 .nothing(
                     &at,
                     what,
-                    "votes of lost nodes are not taken away; a learner takes the vote of one that stays away \
-                     (crm configure property voter-replace-after=10min), and a witness keeps a majority",
+                    "the expected votes are not reduced when nodes fail; a learner can replace a \
+                     voter that stays offline (crm configure property voter-replace-after=10min), \
+                     and a witness helps keep quorum",
                 ),
             "expected_votes" | "votes" => {
-                draft.not_needed(&at, what, "votes are counted from the members themselves");
+                draft.not_needed(&at, what, "votes are derived from the membership");
             }
             "allow_downscale" if on(value) => {
-                draft.not_needed(&at, what, "a node that leaves for good is taken out: crm cluster remove");
+                draft.not_needed(&at, what, "remove a node permanently with: crm cluster remove");
             }
-            "provider" => draft.not_needed(&at, what, "a majority of the voters decides"),
-            _ if !on(value) => draft.not_needed(&at, what, "it is off"),
-            _ => draft.nothing(&at, what, "this word is not known; leave it out"),
+            "provider" => draft.not_needed(&at, what, "quorum is a majority of the voters"),
+            _ if !on(value) => draft.not_needed(&at, what, "it is disabled"),
+            _ => draft.nothing(&at, what, "this keyword is not known; remove it"),
         }
     }
     for device in quorum.all("device") {
@@ -428,20 +435,20 @@ fn quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut Draft) {
         match (device.get("model"), net.and_then(|net| net.get("host"))) {
             (Some("net"), Some(host)) => {
                 let step = format!(
-                    "{}   # the token with: systole token --role witness",
+                    "{}   # get the token with: systole token --role witness",
                     join_witness(host)
                 );
                 draft.became(
                     &at,
                     format!("device net {host}"),
-                    format!("a witness, which votes and runs nothing: {step}"),
+                    format!("a witness, which votes but runs no resources: {step}"),
                 );
                 draft.step(step);
             }
             (model, _) => draft.nothing(
                 &at,
                 format!("device {}", model.unwrap_or("without a model")),
-                "let a small machine join as a witness: systole token --role witness",
+                "add a small host as a witness: systole token --role witness",
             ),
         }
         for (line, key, value) in net.into_iter().flat_map(|net| &net.values) {
@@ -451,12 +458,12 @@ fn quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut Draft) {
                 "algorithm" => draft.not_needed(
                     &at,
                     format!("{key}: {value}"),
-                    "a witness has one vote, and a majority decides",
+                    "a witness has one vote, and quorum is a simple majority",
                 ),
                 _ => draft.not_needed(
                     &at,
                     format!("{key}: {value}"),
-                    "a witness speaks as all nodes do",
+                    "a witness uses the same protocol as the other nodes",
                 ),
             }
         }
@@ -464,8 +471,8 @@ fn quorum(quorum: &Section, nodes: usize, file: &str, draft: &mut Draft) {
             draft.nothing(
                 &Place::new(file, heuristics.line),
                 "heuristics",
-                "what a node can reach does not change its vote; let it move resources: ocf:pacemaker:ping with a \
-                 location rule",
+                "connectivity does not affect a node's vote; to move resources based on it, use \
+                 ocf:pacemaker:ping with a location rule",
             );
         }
     }
@@ -482,7 +489,7 @@ fn others(section: &Section, looked_at: &[&str], file: &str, draft: &mut Draft) 
         draft.nothing(
             &at,
             format!("{key}: {value}"),
-            "it does not belong here; leave it out",
+            "not valid in this section; remove it",
         );
     }
     for inner in &section.sections {
@@ -491,7 +498,7 @@ fn others(section: &Section, looked_at: &[&str], file: &str, draft: &mut Draft) 
             draft.nothing(
                 &at,
                 inner.name.as_str(),
-                "it does not belong here; leave it out",
+                "not valid in this section; remove it",
             );
         }
     }

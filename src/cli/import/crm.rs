@@ -21,7 +21,7 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
         let broken = Broken::new(&source.file, line, error.message);
         match error.help {
             Some(help) => broken.cure(help),
-            None => broken.cure("correct the line; crm configure help tells how it is written"),
+            None => broken.cure("correct the line; crm configure help shows the syntax"),
         }
     };
     for mut statement in statements(text).map_err(wrong)? {
@@ -40,20 +40,20 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
                 draft.not_needed(
                     &at,
                     what,
-                    "a node is there when it has joined; what is said of it is kept",
+                    "nodes are added by joining; their attributes are kept",
                 );
             } else if object.place == Section::Property {
                 options::bring(&at, &mut object.element, draft)?;
                 if !object.element.has_children() {
                     continue;
                 }
-                draft.became(&at, what.as_str(), format!("{what}, as it is"));
+                draft.became(&at, what.as_str(), format!("{what}, unchanged"));
             } else if !plugins::tell(&at, &object.element, draft) {
-                draft.became(&at, what.as_str(), format!("{what}, as it is"));
+                draft.became(&at, what.as_str(), format!("{what}, unchanged"));
             }
             draft.object(&at, object);
         } else if AROUND.contains(&first.as_str()) {
-            draft.not_needed(&at, first, "the whole file is taken as one change");
+            draft.not_needed(&at, first, "the whole file is applied as one change");
         } else {
             let line: Vec<&str> = statement
                 .words
@@ -64,7 +64,7 @@ pub(super) fn read(source: &Source, draft: &mut Draft) -> Result<(), Broken> {
             draft.nothing(
                 &at,
                 line.as_str(),
-                format!("it is no configuration; type it when the cluster runs: crm {line}"),
+                format!("not a configuration statement; run it once the cluster is up: crm {line}"),
             );
         }
     }

@@ -88,7 +88,8 @@ impl Draft {
 
     /// Notes that a file was read as Latin-1 because a line is not valid UTF-8.
     pub(super) fn guessed(&mut self, at: &Place) {
-        let new = "the file is no UTF-8, and was read as Latin-1: look at what is not ASCII";
+        let new =
+            "the file is not valid UTF-8 and was read as Latin-1: check its non-ASCII characters";
         self.became(at, "encoding", new);
     }
 
@@ -137,7 +138,7 @@ impl Draft {
     pub(super) fn statement(&mut self, at: &Place, line: &str) -> Result<(), Broken> {
         let wrong = |error: SyntaxError| {
             let broken = Broken::at(at, format!("{} (in: {line})", error.message));
-            broken.cure("give it a plainer name")
+            broken.cure("use a simpler name")
         };
         for statement in statements(line).map_err(wrong)? {
             let object = parse_statement(&statement).map_err(wrong)?;
@@ -223,8 +224,10 @@ impl Import {
         let broken = Broken::at(at.unwrap_or(&nowhere), error.message.clone());
         match error.help {
             Some(help) => broken.cure(help),
-            None if error.message.contains("there is no") => broken
-                .cure("name the file that defines it, too, or use --apply if the cluster has it"),
+            None if error.message.contains("there is no") => broken.cure(
+                "also import the file that defines it, or use --apply if the cluster already \
+                     has it",
+            ),
             None => broken,
         }
     }

@@ -63,12 +63,8 @@ pub(crate) fn import(sources: &[Source], around: &Surroundings<'_>) -> Result<Im
         }
         let kind = source.kind.or_else(|| Kind::of(&source.text));
         let Some(kind) = kind else {
-            return Err(Broken::new(
-                &source.file,
-                1,
-                "it looks like no file that can be imported",
-            )
-            .cure("say what it is: --kind cib, crm, corosync or keepalived"));
+            return Err(Broken::new(&source.file, 1, "cannot detect the file type")
+                .cure("specify it with --kind cib, crm, corosync or keepalived"));
         };
         if let Some(line) = source.guessed_from_line {
             draft.guessed(&Place::new(&source.file, line));
@@ -95,9 +91,10 @@ pub(crate) fn import(sources: &[Source], around: &Surroundings<'_>) -> Result<Im
     // Each of these files applies to one node; together they form one configuration.
     let keepalived: Vec<&Source> = all(Kind::Keepalived).collect();
     if let (true, true, Some(source)) = (around.is_mixed, keepalived.is_empty(), sources.first()) {
-        let text = "--mixed is about machines that still run keepalived, and none of these files is its own";
+        let text = "--mixed is for hosts that still run keepalived, but none of these files is a \
+             keepalived configuration";
         return Err(Broken::new(&source.file, 1, text)
-            .cure("leave --mixed out, or name the keepalived.conf of each machine"));
+            .cure("omit --mixed, or specify the keepalived.conf of each host"));
     }
     keepalived::read(&keepalived, around, &mut draft)?;
     Ok(draft.finish())

@@ -47,7 +47,7 @@ pub(super) fn tell(at: &Place, pair: &Element, schema: &str, draft: &mut Draft) 
     let (name, value) = (pair.get("name"), pair.get("value").unwrap_or_default());
     let what = format!("{}={value}", name.unwrap_or_default());
     match today(pair, schema) {
-        None => draft.not_needed(at, what, "nothing reads it any more, and it is left out"),
+        None => draft.not_needed(at, what, "obsolete; left out"),
         Some(new) if new.section != "crm_config" => {
             let (section, name, value) = (new.section, new.name, new.value);
             draft.became(at, what, format!("{section} {name}={value}"));
@@ -75,11 +75,7 @@ pub(super) fn bring(at: &Place, set: &mut Element, draft: &mut Draft) -> Result<
         if !tell(at, &pair, BEFORE, draft)
             && let Some(new) = &new
         {
-            draft.became(
-                at,
-                name,
-                format!("the same; its name is {} today", new.name),
-            );
+            draft.became(at, name, format!("the same option, now named {}", new.name));
         }
         set.retain_children(|it| it.get("name") != Some(name));
         if let Some(new) = new {

@@ -29,7 +29,8 @@ pub(super) fn tell(at: &Place, element: &Element, draft: &mut Draft) -> bool {
         };
         let name = device.id().unwrap_or_default();
         let text = format!(
-            "plugins of cluster-glue do not run here, and the device will not start; write instead: {instead}"
+            "cluster-glue plugins are not supported, so the device will not start; use instead: \
+             {instead}"
         );
         draft.nothing(at, format!("stonith:{kind} of {name}"), text);
         found = true;

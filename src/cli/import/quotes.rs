@@ -20,11 +20,7 @@ pub(super) fn straighten(source: &mut Source, draft: &mut Draft) {
             let inner = &rest[from + open..to];
             let place = Place::new(&source.file, number);
             let quoted = &rest[from..to + close];
-            draft.became(
-                &place,
-                quoted,
-                format!("\"{inner}\", with quotes that a program knows"),
-            );
+            draft.became(&place, quoted, format!("\"{inner}\", with plain quotes"));
             text.push_str(&rest[..from]);
             text.push_str(&format!("\"{inner}\""));
             rest = &rest[to + close..];

@@ -105,9 +105,9 @@ fn corosync_conf_becomes_init_and_join_steps() {
         read.steps,
         [
             "systole init --name n1 --address 192.0.2.1:5500 --address [2001:db8::1]:5500 --cluster web",
-            "systole join --name n2 --address 192.0.2.2:5500 TOKEN   # the token with: systole token",
+            "systole join --name n2 --address 192.0.2.2:5500 TOKEN   # get the token with: systole token",
             "profile = \"wan\" in /etc/systole/systole.toml of each node, or systole daemon --profile wan",
-            "crm cluster two-node on   # needs fence devices; or else: systole token --role witness",
+            "crm cluster two-node on   # needs fence devices; otherwise: systole token --role witness",
         ]
     );
     assert_eq!(told(&read, "quorum_votes: 2"), ["21 no equivalent"]);
@@ -134,9 +134,12 @@ fn corosync_errors_report_line_numbers() {
             "totem {\n version: 2\n",
             "f:1: the section totem is never closed",
         ),
-        ("totem {\n}\n}\n", "f:3: a } closes nothing"),
+        ("totem {\n}\n}\n", "f:3: unmatched }"),
         ("totem {\n version 2\n}\n", "f:2: \"version 2\" is neither"),
-        ("totem {\n token: soon\n}\n", "f:2: \"soon\" is no number"),
+        (
+            "totem {\n token: soon\n}\n",
+            "f:2: \"soon\" is not a number",
+        ),
         (
             "nodelist {\n node {\n name: a\n }\n}\n",
             "f:2: this node has no ring0_addr",
@@ -207,7 +210,7 @@ fn cib_errors_report_line_numbers() {
     for (text, says) in [
         ("<cib>\n<configuration>\n</cib>", "f:3: "),
         ("<cib/>", "f:1: it has no <configuration>"),
-        ("<html/>", "f:1: <html> is no part of a CIB"),
+        ("<html/>", "f:1: <html> is not a CIB element"),
         (
             "<cib validate-with='pacemaker-3.0' admin_epoch='0' epoch='0' num_updates='0'>\n<configuration>\n\
              <crm_config/><nodes/><resources>\n<primitive id='a'/></resources><constraints/></configuration><status/></cib>",
@@ -216,7 +219,7 @@ fn cib_errors_report_line_numbers() {
         (
             "<configuration><resources/><constraints>\n<rsc_location id='l' rsc='gone' node='n' score='1'/></constraints>\
              <nodes><primitive id='x'/></nodes></configuration>",
-            "f:2: <primitive> does not belong into <nodes>",
+            "f:2: <primitive> is not allowed in <nodes>",
         ),
     ] {
         let told = broken(text, Kind::Cib);

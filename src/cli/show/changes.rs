@@ -82,7 +82,8 @@ pub(crate) fn lines_changed(old: &Element, new: &Element) -> String {
     let diff = TextDiff::from_lines(&old, &new);
     let text = diff.unified_diff().context_radius(1).to_string();
     if text.is_empty() {
-        "a difference that is not shown here: in a secret, or in what the crm shell's language does not speak of (--xml)"
+        "a difference that is not shown here: it is in a secret, or cannot be expressed in crm \
+         shell syntax (--xml)"
             .to_owned()
     } else {
         text

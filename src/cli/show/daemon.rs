@@ -15,19 +15,19 @@ use super::xml::text_element;
 pub(crate) fn options(name: &str) -> Option<(&'static str, Vec<&'static ClusterOption>)> {
     Some(match name {
         "pacemaker-based" => (
-            "cluster options of what keeps the CIB",
+            "cluster options of the CIB manager",
             Daemon::Based.options().collect(),
         ),
         "pacemaker-controld" => (
-            "cluster options of what joins nodes and carries out plans",
+            "cluster options of the controller",
             Daemon::Controld.options().collect(),
         ),
         "pacemaker-fenced" => (
-            "parameters that every fence device has",
+            "parameters common to all fence devices",
             device::PARAMETERS.iter().collect(),
         ),
         "pacemaker-schedulerd" => (
-            "cluster options of what decides",
+            "cluster options of the scheduler",
             Daemon::Schedulerd.options().collect(),
         ),
         _ => return None,

@@ -138,7 +138,7 @@ impl Fencing {
         let later =
             self.later(record)
                 .map_or(String::new(), |later| match later.delegate.as_deref() {
-                    Some(A_HUMAN) => " (a person said later that it is off)".to_owned(),
+                    Some(A_HUMAN) => " (later confirmed manually)".to_owned(),
                     by => {
                         let by = by.unwrap_or(later.origin.as_str());
                         format!(" (a later attempt from {by} succeeded)")

@@ -16,7 +16,7 @@ pub fn move_list(wishes: &[Wish], now_s: i64) -> Option<Entry> {
 
 fn line(wish: &Wish, now_s: i64) -> String {
     let it = &wish.what;
-    let how = if it.ban { "kept off" } else { "wanted on" };
+    let how = if it.ban { "banned from" } else { "moved to" };
     let node = it.node.as_deref().unwrap_or("some nodes");
     let role = it
         .role
@@ -91,9 +91,9 @@ mod tests {
         assert_eq!(
             page.text(),
             "Temporary Placement:\n\
-             \x20 * d: kept off n1 (cli-ban-d-on-n1), by root (0) 1m ago, ends in 1m40s\n\
-             \x20 * d: kept off n1 (cli-ban-d-on-n1), by root (0) 1m ago, over\n\
-             \x20 * d: kept off n1 (cli-ban-d-on-n1), by root (0) 1m ago, until crm resource clear d\n"
+             \x20 * d: banned from n1 (cli-ban-d-on-n1), by root (0) 1m ago, ends in 1m40s\n\
+             \x20 * d: banned from n1 (cli-ban-d-on-n1), by root (0) 1m ago, over\n\
+             \x20 * d: banned from n1 (cli-ban-d-on-n1), by root (0) 1m ago, until crm resource clear d\n"
         );
         assert_eq!(move_list(&[], 0), None);
     }

@@ -50,14 +50,15 @@ pub fn protections(cib: &Cib, facts: &Facts) -> Vec<Protection> {
                 let obeys = obeyed.is_some_and(|(_, disks)| !disks.is_empty());
                 with_fencing(cib, name, &devices, watchdog_ms, obeys)
             } else if keeps {
-                let why = "no-quorum-policy lets it go on, and nothing can end it";
+                let why =
+                    "no-quorum-policy lets it keep running without quorum, and nothing can stop it";
                 ("nothing", format!("nothing: {why}"))
             } else if watchdog_ms > 0 {
                 ("watchdog", watchdog(watchdog_ms))
             } else {
                 (
                     "lease",
-                    "lease: it stops by itself when that runs out".to_owned(),
+                    "lease: it stops its resources when its lease expires".to_owned(),
                 )
             };
             Protection {
@@ -93,7 +94,7 @@ fn goes_on(facts: &Facts) -> bool {
 
 fn watchdog(ms: u64) -> String {
     let time = span::readable(ms);
-    format!("watchdog: it resets the machine {time} after its lease ran out")
+    format!("watchdog: it resets the node {time} after its lease expires")
 }
 
 fn with_fencing(
@@ -120,13 +121,14 @@ fn with_fencing(
         return ("watchdog", watchdog(watchdog_ms));
     }
     let cure = if !in_vain.is_empty() {
-        "it does not obey its slot on a shared disk"
+        "it does not watch its SBD slot on a shared disk"
     } else if !lets_go {
-        "no-quorum-policy or maintenance-mode lets it go on without quorum, so its watchdog does not reset it"
+        "no-quorum-policy or maintenance-mode lets it keep running without quorum, so its \
+         watchdog does not reset it"
     } else if watchdog_ms > 0 {
-        "its watchdog counts only when stonith-watchdog-timeout is set"
+        "its watchdog is used only if stonith-watchdog-timeout is set"
     } else {
-        "no fence device names it in pcmk_host_list"
+        "no fence device lists it in pcmk_host_list"
     };
     ("nothing", format!("nothing: {cure}"))
 }

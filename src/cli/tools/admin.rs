@@ -64,7 +64,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             .ask(AdminRequest::StepDown { node: None })
             .map(|_| ()),
         Some(_) => coordinator(tool, quiet),
-        None => Err(Failure::usage("nothing is asked").cure("one of -N, -D, -S NODE, -P, -E")),
+        None => Err(Failure::usage("no command specified").cure("one of -N, -D, -S NODE, -P, -E")),
     }
 }
 
@@ -84,8 +84,8 @@ fn nodes(tool: &mut Tool, kinds: &str, quiet: bool, export: bool) -> Result<(), 
         .iter()
         .find(|kind| !["all", "cluster", "guest", "remote"].contains(kind))
     {
-        return Err(Failure::usage(format!("{unknown:?} is no kind of node"))
-            .cure("all, or some of cluster,guest,remote"));
+        return Err(Failure::usage(format!("{unknown:?} is not a node type"))
+            .cure("use all, or any of cluster,guest,remote"));
     }
     let root = tool.access.cib()?.into_root();
     let all = wanted.contains(&"all");

@@ -113,7 +113,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             CrmExit::UNSAFE,
             "this can destroy the configuration of the cluster",
         )
-        .cure("say --force if it is meant"));
+        .cure("use --force to proceed"));
     }
     let input = input(&asked)?;
     match asked.command {
@@ -253,9 +253,8 @@ fn show_access(tool: &mut Tool, cib: &Cib, command: &Command, style: Style) -> R
 
 /// Returns the index paths of an XPath's matches.
 fn places(root: &Element, xpath: &str) -> Result<Vec<Vec<usize>>, Failure> {
-    let wrong = |error: &dyn std::fmt::Display| {
-        Failure::usage(format!("the XPath {xpath:?} can't be used: {error}"))
-    };
+    let wrong =
+        |error: &dyn std::fmt::Display| Failure::usage(format!("invalid XPath {xpath:?}: {error}"));
     let parsed = XPath::parse(xpath).map_err(|error| wrong(&error))?;
     let found = parsed.select(root).map_err(|error| wrong(&error))?;
     Ok(found.into_iter().map(|found| found.path).collect())
@@ -313,7 +312,7 @@ fn told(error: crate::cib::Error) -> Failure {
 }
 
 fn missing_input() -> Failure {
-    Failure::usage("there is no input").cure("give it with -x FILE, -X TEXT or -p")
+    Failure::usage("no input specified").cure("use -x FILE, -X TEXT or -p")
 }
 
 fn options(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
@@ -378,7 +377,7 @@ fn style(word: Option<String>) -> Result<Style, Failure> {
         Some("color") => Ok(Style::Color),
         Some("namespace") => Ok(Style::Namespace),
         Some(other) => Err(
-            Failure::usage(format!("access can't be shown as {other:?}"))
+            Failure::usage(format!("invalid --show-access style {other:?}"))
                 .cure("color, text, namespace or auto"),
         ),
     }

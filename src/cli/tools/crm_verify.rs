@@ -65,8 +65,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     let Some(source) = source else {
-        return Err(Failure::usage("there is nothing to check")
-            .cure("say where it is: --live-check, --xml-file, --xml-text or --xml-pipe"));
+        return Err(Failure::usage("no configuration source specified")
+            .cure("use --live-check, --xml-file, --xml-text or --xml-pipe"));
     };
     let live = matches!(source, Source::Live) && tool.access.live();
     let root = read(tool, source)?;
@@ -96,7 +96,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     if !quiet {
         tool.error("Configuration invalid");
         if !(verbose || tool.xml()) {
-            tool.error("(-V says what is wrong)");
+            tool.error("(-V shows the errors)");
         }
     }
     Err(Failure::new(CrmExit::CONFIG, ""))
@@ -123,7 +123,7 @@ fn read(tool: &mut Tool, source: Source) -> Result<Element, Failure> {
     let mut root = xml::parse(&bytes, &Limits::STORED)
         .map_err(|error| Failure::new(CrmExit::DATA, format!("{name}: {error}")))?;
     if !root.is("cib") {
-        let text = format!("{name} holds a <{}> and no <cib>", root.tag());
+        let text = format!("{name} contains a <{}> instead of a <cib>", root.tag());
         return Err(Failure::new(CrmExit::DATA, text));
     }
     // Treat missing sections as empty, as the daemon does.

@@ -25,7 +25,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 
 /// `pacemaker-attrd`.
 pub fn attrd(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
-    let what = "keeps attributes of nodes";
+    let what = "manages node attributes";
     run(tool, args, "pacemaker-attrd", what, Vec::new())
 }
 
@@ -87,8 +87,8 @@ fn run(
             env!("CARGO_PKG_VERSION")
         )),
         _ => Err(
-            Failure::usage(format!("{name} is no server of its own here"))
-                .cure("start `systole daemon`; `metadata` and `version` are answered"),
+            Failure::usage(format!("{name} is not a separate daemon in Systole"))
+                .cure("run `systole daemon`; only `metadata` and `version` are supported here"),
         ),
     }
 }

@@ -76,14 +76,14 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         tool.error("Warning: -u/--no-version ignored with -p/--patch");
     }
     let old = asked.old.as_ref().ok_or_else(|| {
-        Failure::usage("there is nothing to compare").cure("give it with -o FILE or -O TEXT")
+        Failure::usage("no original document specified").cure("use -o FILE or -O TEXT")
     })?;
     let old = old.read()?;
     match (&asked.patch, &asked.new) {
         (Some(patch), _) => apply(tool, &old, &patch.read()?, asked.as_cib),
         (None, Some(new)) => compare(tool, &old, &new.read()?, &asked),
-        (None, None) => Err(Failure::usage("there is nothing to compare it with")
-            .cure("give it with -n FILE, -N TEXT or -p PATCH")),
+        (None, None) => Err(Failure::usage("no new document or patch specified")
+            .cure("use -n FILE, -N TEXT or -p PATCH")),
     }
 }
 

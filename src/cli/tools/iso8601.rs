@@ -158,7 +158,7 @@ fn answer(tool: &mut Tool, asked: &Asked, now: DateTime) -> Result<(), Failure> 
 
 fn invalid(what: &str, text: &str, example: &str) -> Failure {
     Failure::new(CrmExit(2), format!("Invalid {what} specified: {text}"))
-        .cure(format!("write it as in {example}"))
+        .cure(format!("use a format like {example}"))
 }
 
 /// `START/END`, `START/DURATION`, `DURATION/END`, or a duration that starts now.

@@ -58,7 +58,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     if asked.is_empty() {
-        return Err(Failure::usage("nothing is asked").cure("one of -n, -i, -l, -p, -q"));
+        return Err(Failure::usage("no command specified").cure("one of -n, -i, -l, -p, -q"));
     }
     // Check before contacting the cluster, so that a usage error does not depend on the cluster's
     // state.
@@ -66,7 +66,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         return Err(Failure::usage(format!(
             "removing {node:?} makes the cluster forget the node"
         ))
-        .cure("say --force if it is meant"));
+        .cure("use --force to proceed"));
     }
     for (name, value) in asked {
         answer(tool, name, &value)?;

@@ -58,7 +58,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         let start = date.split('/').next().unwrap_or_default();
         now = DateTime::parse(start, now).map_err(|_| {
             Failure::new(CrmExit::DATA, format!("Invalid date specified: '{date}'"))
-                .cure("write it as in 2026-11-21 00:03:17 +02:00")
+                .cure("use a format like 2026-11-21 00:03:17 +02:00")
         })?;
     }
     let document = document(tool, text)?;

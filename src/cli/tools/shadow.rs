@@ -68,7 +68,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     while let Some((name, value)) = options.next()? {
         match name {
             "help" => {
-                let what = "try changes of the configuration on a copy of it";
+                let what = "test configuration changes on a shadow CIB";
                 return help(tool, "crm_shadow", what, OPTIONS);
             }
             "version" => return version(tool),
@@ -144,7 +144,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 fn query(tool: &mut Tool, what: &str) -> Result<(), Failure> {
     let active = access::active_shadow().ok_or_else(|| {
         Failure::new(CrmExit::NO_SUCH, "No active shadow configuration defined")
-            .cure("set CIB_shadow to the name of one")
+            .cure("set CIB_shadow to the name of a shadow CIB")
     })?;
     let shown = active.to_string_lossy().into_owned();
     let file = access::shadow_file(&active);
@@ -219,7 +219,7 @@ fn enter(tool: &mut Tool, name: &str, asked: &Asked, what: &str) -> Result<(), F
         return instruct(tool, &text);
     }
     let shell = std::env::var_os("SHELL").unwrap_or_else(|| OsString::from("/bin/sh"));
-    tool.line("Type Ctrl-D to leave the shell in which this copy is active")?;
+    tool.line("Type Ctrl-D to leave the shadow CIB shell")?;
     let mut program = terminal_program(&shell);
     program.env("CIB_shadow", name);
     program.env("PS1", format!("shadow[{name}] # "));
@@ -229,7 +229,7 @@ fn enter(tool: &mut Tool, name: &str, asked: &Asked, what: &str) -> Result<(), F
             CrmExit::OS_FILE,
             format!("failed to run {shell:?}: {error}"),
         )
-        .cure("set SHELL, or say --batch")
+        .cure("set SHELL, or use --batch")
     })
 }
 
@@ -240,7 +240,7 @@ fn instruct(tool: &mut Tool, text: &str) -> Result<(), Failure> {
 
 #[expect(
     clippy::disallowed_methods,
-    reason = "a shell and an editor need the terminal, which crate::process does not give away"
+    reason = "a shell and an editor need the terminal, which crate::process does not pass on"
 )]
 fn terminal_program(program: &OsStr) -> Program {
     Program::new(program)
@@ -248,8 +248,9 @@ fn terminal_program(program: &OsStr) -> Program {
 
 fn edit(name: &OsStr, file: &Path) -> Result<(), Failure> {
     shadow::read(name)?;
-    let editor = std::env::var("EDITOR")
-        .map_err(|_| Failure::new(CrmExit::NO_SUCH, "no editor is known").cure("set EDITOR"))?;
+    let editor = std::env::var("EDITOR").map_err(|_| {
+        Failure::new(CrmExit::NO_SUCH, "no editor is configured").cure("set EDITOR")
+    })?;
     let mut words = editor.split_whitespace();
     let mut program = terminal_program(OsStr::new(words.next().unwrap_or("vi")));
     let ended = program.args(words).arg(file).status().map_err(|error| {

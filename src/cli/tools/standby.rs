@@ -116,7 +116,7 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     while let Some((option, given)) = options.next()? {
         match option {
             "help" => {
-                let what = "query or forget how often a resource failed";
+                let what = "query or clear the fail count of a resource";
                 return help(tool, "crm_failcount", what, FAILCOUNT);
             }
             "version" => return version(tool),
@@ -131,13 +131,14 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             _ => {}
         }
     }
-    let rsc = rsc.ok_or_else(|| Failure::usage("which resource?").cure("say -r RESOURCE"))?;
+    let rsc =
+        rsc.ok_or_else(|| Failure::usage("no resource specified").cure("specify -r RESOURCE"))?;
     if interval.is_some() && operation.is_none() {
-        return Err(Failure::usage("an interval needs an operation").cure("say -n OPERATION"));
+        return Err(Failure::usage("an interval needs an operation").cure("specify -n OPERATION"));
     }
     if !query && !delete && value.is_none() {
-        return Err(Failure::usage("nothing is asked")
-            .cure("--query shows the fail count, --delete forgets the failures"));
+        return Err(Failure::usage("no command specified")
+            .cure("--query shows the fail count, --delete clears it"));
     }
     if value.is_some_and(|value| value != "0") {
         // Fail counts are incremented only by real failures; operators can only clear them.

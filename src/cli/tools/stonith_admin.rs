@@ -102,7 +102,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
                 return help(
                     tool,
                     "stonith_admin",
-                    "fence nodes, ask fence devices, show what was fenced",
+                    "fence nodes, query fence devices, show the fencing history",
                     OPTIONS,
                 );
             }
@@ -166,7 +166,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             done(ask(tool, question)?, failed)
         }
         "register-level" | "deregister-level" => level(tool, asked, command, &given),
-        other => Err(Failure::usage(format!("--{other} is no command"))),
+        other => Err(Failure::usage(format!("--{other} is not a command"))),
     }
 }
 
@@ -183,8 +183,7 @@ impl Asked {
             "option" => {
                 let pair = value.split_once('=').filter(|(name, _)| !name.is_empty());
                 let (name, value) = pair.ok_or_else(|| {
-                    Failure::usage(format!("Invalid option: -o {value}"))
-                        .cure("write -o NAME=VALUE")
+                    Failure::usage(format!("Invalid option: -o {value}")).cure("use -o NAME=VALUE")
                 })?;
                 self.params.insert(name.to_owned(), value.to_owned());
             }
@@ -377,7 +376,7 @@ fn level(tool: &mut Tool, asked: Asked, command: &str, given: &str) -> Result<()
     let index = asked.index;
     let failed = |exit, why: String| {
         let text = format!("Can't {word} topology level {index} for {given}: {why}");
-        Failure::new(exit, text).cure("levels are 1 to 9: say --index=LEVEL")
+        Failure::new(exit, text).cure("use --index=LEVEL with a level from 1 to 9")
     };
     if !(least..=9).contains(&index) {
         return Err(failed(CrmExit::SOFTWARE, "Invalid argument".into()));

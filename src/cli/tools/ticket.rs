@@ -136,14 +136,13 @@ fn options(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
 }
 
 fn no_value(name: &str) -> Failure {
-    Failure::usage(format!("Must supply value with -v for -S {name}")).cure("say -v VALUE")
+    Failure::usage(format!("Must supply value with -v for -S {name}")).cure("specify -v VALUE")
 }
 
 fn need(asked: &Asked, exit: CrmExit) -> Result<&str, Failure> {
-    asked
-        .ticket
-        .as_deref()
-        .ok_or_else(|| Failure::new(exit, "Must supply ticket ID with -t").cure("say -t TICKET"))
+    asked.ticket.as_deref().ok_or_else(|| {
+        Failure::new(exit, "Must supply ticket ID with -t").cure("specify -t TICKET")
+    })
 }
 
 /// Returns the tickets that have a state or are referenced by a constraint.

@@ -67,7 +67,7 @@ impl Tool {
             "xml" => Format::Xml,
             "none" => Format::None,
             other => {
-                return Err(Failure::usage(format!("there is no output form `{other}`"))
+                return Err(Failure::usage(format!("unknown output format `{other}`"))
                     .cure("--output-as=text, xml or none"));
             }
         };

@@ -127,7 +127,7 @@ fn wait(word: &str) -> Result<Wait, Failure> {
         // `no` also waits for the local node, to learn whether the change was accepted.
         "no" | "local" => Ok(Wait::Local),
         "cluster" => Ok(Wait::Cluster),
-        other => Err(Failure::usage(format!("{other:?} is nothing to wait for"))
+        other => Err(Failure::usage(format!("invalid --wait value {other:?}"))
             .cure("one of no, local, cluster")),
     }
 }
@@ -139,7 +139,7 @@ fn live(tool: &mut Tool, command: Do, asked: Asked) -> Result<(), Failure> {
         Some(Err(e)) => return Err(Failure::usage(format!("--delay: {e}"))),
     };
     if matches!(command, Do::Both | Do::Delay) && dampening_ms.is_none() {
-        return Err(Failure::usage("how long shall a change wait?").cure("say -d SECONDS"));
+        return Err(Failure::usage("no dampening delay specified").cure("specify -d SECONDS"));
     }
     let node = node_name(&asked).map(NodeName::from);
     if command == Do::Lines {
@@ -225,7 +225,7 @@ fn node_name(asked: &Asked) -> Option<String> {
 }
 
 fn nameless() -> Failure {
-    Failure::usage("which attribute?").cure("say -n NAME")
+    Failure::usage("no attribute specified").cure("specify -n NAME")
 }
 
 /// One line per node. Agents `eval` it, so what a shell would expand between double quotes is escaped.

@@ -29,7 +29,8 @@ impl Case<'_> {
         (self.theirs.scores, self.ours.scores) = self.without_rules_on_unusable_nodes();
         if self.same_but_for(&none, false) {
             return Some(
-                "rules count on nodes that can run nothing (rules/placement §7.4)".to_owned(),
+                "rules also apply on nodes that cannot run resources (rules/placement §7.4)"
+                    .to_owned(),
             );
         }
         let at_work: Vec<(&Explained, Tops)> = EXPLAINED
@@ -44,7 +45,7 @@ impl Case<'_> {
                 .find(|(_, tops)| self.same_but_for(tops, ties));
             if let Some((one, _)) = single {
                 let then = if ties {
-                    ", and then other nodes are taken among equals"
+                    ", which also changes the choice among equally scored nodes"
                 } else {
                     ""
                 };
@@ -52,7 +53,7 @@ impl Case<'_> {
             }
             let all: Tops = at_work.iter().flat_map(|(_, tops)| tops.clone()).collect();
             if at_work.len() > 1 && self.same_but_for(&all, ties) {
-                return Some("several of these together".to_owned());
+                return Some("a combination of several known changes".to_owned());
             }
         }
         None

@@ -18,67 +18,73 @@ pub(super) struct Explained {
 /// All known changes. One applies only if it affects some resource.
 pub(super) const EXPLAINED: [Explained; 13] = [
     Explained {
-        what: "preferences are merged otherwise for negative scores, along chains, in groups and clones",
+        what: "colocation preferences are merged differently for negative scores, along chains, and \
+             in groups and clones",
         spec: "rules/placement §10.5.1, §13.4, §22",
         touches: colocated,
     },
     Explained {
-        what: "a member that can't stop keeps the one in front of it from starting",
+        what: "a group member that cannot stop blocks the start of the preceding member",
         spec: "rules/actions §9.2 rule 7, §14.4, §20",
         touches: held_groups,
     },
     Explained {
-        what: "an instance does not start before probes that can't run",
+        what: "a clone instance does not start while its probes are unrunnable",
         spec: "rules/actions §7.2 (a) 1",
         touches: clones_that_wait_for_probes,
     },
     Explained {
-        what: "a second ordering of the same two is not lost behind one of kind Serialize",
+        what: "a Serialize ordering no longer hides a second ordering of the same pair",
         spec: "rules/actions §1.4, §10.1",
         touches: serialized_twice,
     },
     Explained {
-        what: "an expired failure says nothing of the role, and starts no monitor anew without a digest",
+        what: "an expired failure does not determine the role, and does not restart a monitor \
+             without a digest",
         spec: "rules/input §22.3, §22.4",
         touches: expired,
     },
     Explained {
-        what: "an instance stays, or its members stop, when the places that it likes better are kept for others",
+        what: "a clone instance stays, or its members stop, when its preferred nodes are reserved \
+             for other instances",
         spec: "rules/placement §13.4 step 4",
         touches: stays,
     },
     Explained {
-        what: "what runs, unmanaged, on a node that is away counts for its group and clone, too",
+        what: "an unmanaged resource active on an offline node also counts as active for its group \
+             and clone",
         spec: "rules/input §26 step 3",
         touches: unmanaged_on_lost_nodes,
     },
     Explained {
-        what: "an unmanaged instance too many takes no place of its clone",
+        what: "a surplus unmanaged instance does not occupy a slot of its clone",
         spec: "rules/placement §13.4, assign-instance step 2",
         touches: unmanaged_and_too_many,
     },
     Explained {
-        what: "what is not managed is not started, and nothing waits for that",
+        what: "an unmanaged resource is not started, and no action waits for its start",
         spec: "rules/actions §3.4, §8.10",
         touches: unmanaged_and_running,
     },
     Explained {
-        what: "a probe that is under way is no changed definition",
+        what: "a pending probe is not treated as a definition change",
         spec: "our own rule, rules/input §28.5",
         touches: probed_now,
     },
     Explained {
-        what: "instances of a clone with clone-node-max above 1 are unique unless it says otherwise",
+        what: "clones with clone-node-max above 1 are globally unique by default",
         spec: "rules/input §11.3",
         touches: several_to_a_node,
     },
     Explained {
-        what: "of two blocks of transient attributes the last says how often a resource failed, and when",
+        what: "with two transient attribute sets, the last one determines the fail count and \
+             failure time",
         spec: "rules/input §4.2, §8.3",
         touches: counted_twice,
     },
     Explained {
-        what: "fail counts name the operation; 2.1 looks for other names where the feature set is below 3.0.13",
+        what: "fail counts are per operation; 2.1 looks for other attribute names if the feature \
+             set is below 3.0.13",
         spec: "rules/input §25.1",
         touches: counted_by_operation,
     },

@@ -32,12 +32,9 @@ pub(super) fn read(
     for source in sources {
         for host in speaks_for(source, around)? {
             if let Some((_, other)) = spoken.iter().find(|(known, _)| *known == host.name) {
-                let text = format!(
-                    "both {other} and this file would speak for the node {}",
-                    host.name
-                );
+                let text = format!("both {other} and this file apply to node {}", host.name);
                 return Err(Broken::new(&source.file, host.line, text).cure(format!(
-                    "say which node each is for: crm import NODE1={other} NODE2={}",
+                    "specify the node of each file: crm import NODE1={other} NODE2={}",
                     source.file
                 )));
             }
@@ -46,17 +43,18 @@ pub(super) fn read(
             draft.became(
                 &at,
                 host.what,
-                format!("priorities are those of the node {}", host.name),
+                format!("the priorities apply to node {}", host.name),
             );
             for (at, pattern) in &tree.missing {
-                let text = "no file is called so here, and what stands there is missing: copy the folder, too, and import again";
+                let text = "no matching file was found, so its content is missing: copy the included \
+                     directory too, and import again";
                 draft.nothing(at, format!("include {pattern}"), text);
             }
             for at in &tree.guessed {
                 draft.guessed(at);
             }
             for (at, folder) in &tree.folders {
-                let new = format!("{folder}: what is named there must be there on every node");
+                let new = format!("{folder}: the files referenced there must exist on every node");
                 draft.became(at, "${_PWD}", new);
             }
             let mut read = read::read(&tree.items, &host.name, around.is_mixed, draft)?;
@@ -91,7 +89,7 @@ fn speaks_for(source: &Source, around: &Surroundings<'_>) -> Result<Vec<Host>, B
         what,
     };
     if let Some(node) = &source.node {
-        return Ok(vec![host(node, 1, "the node named with the file")]);
+        return Ok(vec![host(node, 1, "node given on the command line")]);
     }
     let tree = blocks::read(&source.file, &source.text, None, around.include)?;
     if !tree.hosts.is_empty() {
@@ -108,11 +106,7 @@ fn speaks_for(source: &Source, around: &Surroundings<'_>) -> Result<Vec<Host>, B
     let usable = |name: &str| crate::language::is_id(name) && !SAMPLES.contains(&name);
     Ok(match named.filter(|(name, _)| usable(name)) {
         Some((name, line)) => vec![host(name, line, "router_id")],
-        None => vec![host(
-            around.here,
-            1,
-            "no node is named, and so it is this machine",
-        )],
+        None => vec![host(around.here, 1, "no node specified; using this host")],
     })
 }
 

@@ -78,34 +78,49 @@ pub(super) fn read(
 fn others(item: &Item, host: &Host, draft: &mut Draft) {
     let (at, text) = (&item.at, item.text());
     match first(item) {
-        "global_defs" | "vrrp_instance" | "vrrp_sync_group" | "vrrp_script" | "vrrp_track_process" | "track_file"
-        | "vrrp_track_file" | "virtual_server" | "SSL" | "net_namespace" | "net_namespace_ipvs" => {}
+        "global_defs" | "vrrp_instance" | "vrrp_sync_group" | "vrrp_script"
+        | "vrrp_track_process" | "track_file" | "vrrp_track_file" | "virtual_server" | "SSL"
+        | "net_namespace" | "net_namespace_ipvs" => {}
         "virtual_server_group" => {
             let name = item.words.get(1).map_or("", String::as_str);
-            let is_used = host.servers.iter().any(|server| server.name == server::group_name(name));
+            let is_used = host
+                .servers
+                .iter()
+                .any(|server| server.name == server::group_name(name));
             match is_used {
-                true => draft.became(at, text, "addresses of the virtual server that names it"),
-                false => draft.not_needed(at, text, "no virtual_server names it"),
+                true => draft.became(
+                    at,
+                    text,
+                    "addresses of the virtual server that references it",
+                ),
+                false => draft.not_needed(at, text, "no virtual_server references it"),
             }
         }
-        "static_ipaddress" | "static_routes" | "static_rules" | "track_group" | "static_track_group" => draft.nothing(
+        "static_ipaddress" | "static_routes" | "static_rules" | "track_group"
+        | "static_track_group" => draft.nothing(
             at,
             text,
-            "what every host has all the time belongs to its network configuration",
+            "static addresses, routes and rules belong in each host's network configuration",
         ),
         "bfd_instance" => draft.nothing(at, text, track::WITHOUT_BFD),
         "garp_group" => draft.not_needed(
             at,
             text,
-            "each address is announced a few times only; arp_count and arp_interval of IPaddr2 change that",
+            "each address is announced only a few times; adjust that with arp_count and \
+             arp_interval of IPaddr2",
         ),
         "linkbeat_interfaces" | "linkbeat_use_polling" => {
-            draft.not_needed(at, text, "links are watched by the kernel's messages");
+            draft.not_needed(
+                at,
+                text,
+                "link state is monitored through kernel notifications",
+            );
         }
         "interface_up_down_delays" => draft.not_needed(
             at,
             text,
-            "ocf:heartbeat:ethmonitor looks several times before a link is down (params repeat_count)",
+            "ocf:heartbeat:ethmonitor checks several times before reporting a link as down \
+             (params repeat_count)",
         ),
         "instance" | "use_pid_dir" | "child_wait_time" | "namespace_with_ipsets" => {
             draft.not_needed(at, text, ABOUT_KEEPALIVED);
@@ -115,7 +130,7 @@ fn others(item: &Item, host: &Host, draft: &mut Draft) {
 }
 
 /// The reason for omitting keywords about keepalived's processes, files and buffers.
-const ABOUT_KEEPALIVED: &str = "it is about the program keepalived itself";
+const ABOUT_KEEPALIVED: &str = "it only affects the keepalived process";
 
 /// Returns the keyword of a line.
 fn first(item: &Item) -> &str {
@@ -126,14 +141,13 @@ fn unknown(item: &Item, draft: &mut Draft) {
     draft.nothing(
         &item.at,
         item.text(),
-        "this word is not known here, nor to keepalived, which ignores it; leave it out",
+        "this keyword is not known to the importer or to keepalived, which ignores it; remove it",
     );
 }
 
 fn block(item: &Item) -> Result<&[Item], Broken> {
     item.block.as_deref().ok_or_else(|| {
-        Broken::at(&item.at, format!("{} has no block", item.text()))
-            .cure("write { ... } behind it")
+        Broken::at(&item.at, format!("{} has no block", item.text())).cure("add { ... } after it")
     })
 }
 
@@ -147,8 +161,7 @@ fn name(item: &Item) -> Result<&str, Broken> {
 /// Returns the value after the keyword.
 fn value(item: &Item) -> Result<&str, Broken> {
     item.words.get(1).map(String::as_str).ok_or_else(|| {
-        Broken::at(&item.at, format!("{} has no value", item.text()))
-            .cure("write the value behind it")
+        Broken::at(&item.at, format!("{} has no value", item.text())).cure("add the value after it")
     })
 }
 
@@ -171,7 +184,7 @@ fn number_of(item: &Item, text: &str, (from, to): (i32, i32), draft: &mut Draft)
     if good.is_none() {
         ignored(
             item,
-            &format!("{text:?} is no number from {from} to {to}"),
+            &format!("{text:?} is not a number from {from} to {to}"),
             draft,
         );
     }
@@ -185,14 +198,14 @@ fn seconds(item: &Item, draft: &mut Draft) -> Option<String> {
         .parse::<f64>()
         .is_ok_and(|s| s.is_finite() && (0.0..=1e6).contains(&s));
     if !good {
-        ignored(item, &format!("{text:?} is no number of seconds"), draft);
+        ignored(item, &format!("{text:?} is not a number of seconds"), draft);
     }
     good.then(|| text.to_owned())
 }
 
 /// Reports a line that keepalived warns about and ignores.
 fn ignored(item: &Item, why: &str, draft: &mut Draft) {
-    let text = format!("{why}; keepalived ignores it, too, and it is left out");
+    let text = format!("{why}; keepalived also ignores it, so it is left out");
     draft.nothing(&item.at, item.text(), text);
 }
 
@@ -219,7 +232,8 @@ fn announced(item: &Item, from: &mut Announcing, draft: &mut Draft) -> bool {
             draft.not_needed(
                 &item.at,
                 item.text(),
-                "addresses are announced at once, again after a delay, and when a link comes back",
+                "addresses are announced immediately, again after a delay, and when a link comes \
+                 back up",
             );
             return true;
         }

@@ -231,7 +231,7 @@ fn errors_report_line_numbers() {
     for (text, says) in [
         (
             "vrrp_instance A {\n priority 300\n}\n",
-            "f:2: \"300\" is no number from 0 to 255",
+            "f:2: \"300\" is not a number from 0 to 255",
         ),
         (
             "vrrp_instance A {\n virtual_ipaddress {\n",

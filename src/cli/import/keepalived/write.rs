@@ -185,13 +185,15 @@ fn unfenced(at: &Place, hosts: &[Host], draft: &mut Draft) -> Result<(), Broken>
             at,
             "two machines",
             format!(
-                "{names} can't know which of them is cut off, and where one is lost the other takes nothing over: let a third, \
-                 small machine vote (systole token --role witness --short, then systole join there), or give both a fence \
-                 device and type crm cluster two-node on"
+                "{names} cannot tell which of them is isolated, so neither takes over when the \
+                 other fails: add a small third host as a witness (systole token --role witness \
+                 --short, then systole join on it), or give both a fence device and run crm \
+                 cluster two-node on"
             ),
         );
         draft.first_step(
-            "systole token --role witness --short   # two machines without fence devices need a third that votes: systole join there",
+            "systole token --role witness --short   # two hosts without fence devices need a \
+             third vote: run systole join on the witness",
         );
     }
     if draft.has_option(&["stonith-enabled", "fencing-enabled"]) {
@@ -200,9 +202,9 @@ fn unfenced(at: &Place, hosts: &[Host], draft: &mut Draft) -> Result<(), Broken>
     draft.nothing(
         at,
         "fencing",
-        "keepalived has none, so it is switched off: a lost host's addresses move when its lease has run out and it has \
-         dropped them by itself. With a fence device they move sooner: crm configure primitive ... stonith:..., then \
-         crm configure property stonith-enabled=true",
+        "keepalived has no fencing, so it is disabled: a failed host's addresses move after its \
+         lease has expired and it has released them. With a fence device they move sooner: crm \
+         configure primitive ... stonith:..., then crm configure property stonith-enabled=true",
     );
     draft.statement(at, "property stonith-enabled=false")
 }

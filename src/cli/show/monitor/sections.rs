@@ -167,9 +167,9 @@ fn section(option: &str, word: &str) -> Result<Sections, Failure> {
     known.map(|(_, sections)| *sections).ok_or_else(|| {
         let names: Vec<&str> = NAMES.iter().map(|(name, _)| *name).collect();
         let text = if word == "list" {
-            format!("{option} takes sections")
+            format!("{option} takes a list of sections")
         } else {
-            format!("{option} knows no section `{word}`")
+            format!("{option}: unknown section `{word}`")
         };
         Failure::usage(text).cure(format!("all, none, default, {}", names.join(", ")))
     })

@@ -161,21 +161,23 @@ impl Names {
                 .or_else(|| std::env::var("OCF_RESOURCE_INSTANCE").ok())
                 .filter(|name| !name.is_empty())
                 .ok_or_else(|| {
-                    Failure::usage("which resource? OCF_RESOURCE_INSTANCE is not set")
+                    Failure::usage("no resource specified, and OCF_RESOURCE_INSTANCE is not set")
                         .cure("say --promotion=RESOURCE")
                 })?;
             return Ok(Names::One(format!("master-{instance}")));
         }
         match (&asked.pattern, &asked.name) {
             (Some(pattern), _) => Regex::new(pattern).map(Names::Like).map_err(|error| {
-                Failure::usage(format!("{pattern:?} is no regular expression: {error}"))
+                Failure::usage(format!(
+                    "{pattern:?} is not a valid regular expression: {error}"
+                ))
             }),
             (None, Some(name)) => Ok(Names::One(name.clone())),
             // A query without a name lists all attributes.
             (None, None) if asked.query || (asked.value.is_none() && !asked.delete) => {
                 Ok(Names::Like(Regex::new("").expect("it matches everything")))
             }
-            (None, None) => Err(Failure::usage("which attribute?").cure("say -n NAME")),
+            (None, None) => Err(Failure::usage("no attribute specified").cure("specify -n NAME")),
         }
     }
 

@@ -72,7 +72,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
     for word in &options.free {
         let code: i32 = word.parse().map_err(|_| {
-            Failure::usage(format!("{word:?} is no code")).cure("codes are numbers; see --list")
+            Failure::usage(format!("{word:?} is not a valid code"))
+                .cure("codes are numbers; see --list")
         })?;
         let (name, text) = numbering.meaning(code);
         show(tool, code, names.then_some(name), &text);

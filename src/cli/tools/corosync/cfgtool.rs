@@ -49,7 +49,7 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     let Some((command, given)) = command else {
-        return Err(Failure::usage("nothing is asked").cure("one of -s, -n, -a, -H"));
+        return Err(Failure::usage("no command specified").cure("one of -s, -n, -a, -H"));
     };
     match command {
         "status" => links(tool, only.as_deref(), brief),
@@ -60,12 +60,14 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         // open.
         "reopen-logs" => Ok(()),
         "kill" => Err(
-            Failure::new(CrmExit::ERROR, "a node can't be killed from here")
-                .cure("`stonith_admin -F NODE` fences it; `systole stop`, on it, stops its daemon"),
+            Failure::new(CrmExit::ERROR, "killing a node is not supported").cure(
+                "fence it with `stonith_admin -F NODE`, or run `systole stop` on it to stop \
+                     its daemon",
+            ),
         ),
         _ => Err(
-            Failure::new(CrmExit::ERROR, "there is no corosync.conf to be read again")
-                .cure("`systole join` and `crm cluster remove` change who belongs to the cluster"),
+            Failure::new(CrmExit::ERROR, "there is no corosync.conf to reload")
+                .cure("change the membership with `systole join` and `crm cluster remove`"),
         ),
     }
 }

@@ -38,16 +38,16 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     while let Some((name, value)) = options.next()? {
         match name {
             "help" => {
-                return help(tool, "corosync-cmapctl", "show names and values", OPTIONS);
+                return help(tool, "corosync-cmapctl", "show keys and values", OPTIONS);
             }
             "get" => get = true,
             "quiet" => quiet = true,
             "map" => stats = value == "stats",
             "binary" => {}
             other => {
-                let text = format!("--{other}: what is shown here can't be changed or followed");
+                let text = format!("--{other} is not supported: keys can't be changed or tracked");
                 return Err(Failure::new(CrmExit::ERROR, text)
-                    .cure("`crm cluster` changes who belongs to the cluster, and as what"));
+                    .cure("use `crm cluster` to change the membership and node roles"));
             }
         }
     }

@@ -59,7 +59,7 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
                     "n" => Order::Name,
                     "i" => Order::Id,
                     other => {
-                        let text = format!("there is no order `{other}`");
+                        let text = format!("unknown sort order `{other}`");
                         return Err(Failure::usage(text).cure("-o a, n or i"));
                     }
                 }
@@ -88,9 +88,9 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 fn fixed() -> Failure {
     Failure::new(
         CrmExit::ERROR,
-        "votes follow from the roles of the members, so none can be set",
+        "votes cannot be set; they are derived from the member roles",
     )
-    .cure("`crm cluster role NODE voter|learner|witness` gives a node another role")
+    .cure("change a node's role with `crm cluster role NODE voter|learner|witness`")
 }
 
 /// Prints the status whenever the membership changes.

@@ -164,9 +164,9 @@ impl Watch {
         let program = &self.program;
         Ok(match ended.how {
             How::Exited(0) => None,
-            How::Exited(code) => Some(format!("{program} ended with {code}")),
+            How::Exited(code) => Some(format!("{program} exited with status {code}")),
             How::CannotExec(_, why) => Some(format!("failed to run {program}: {why}")),
-            other => Some(format!("{program} was ended: {other:?}")),
+            other => Some(format!("{program} was terminated: {other:?}")),
         })
     }
 }

@@ -13,15 +13,15 @@ use crate::cli::{
 const KEYS: &[(char, &str)] = &[
     ('c', "tickets"),
     ('f', "fail counts"),
-    ('n', "resources below their nodes"),
+    ('n', "group resources by node"),
     ('o', "operations"),
     ('r', "inactive resources"),
-    ('t', "operations with their times"),
+    ('t', "operations with timing details"),
     ('A', "node attributes"),
     ('L', "negative location constraints"),
     ('D', "the summary"),
     ('R', "details"),
-    ('b', "numbers instead of resources"),
+    ('b', "resource counts (brief output)"),
     ('m', "fencing history"),
 ];
 
@@ -94,11 +94,11 @@ fn flip(switch: &mut bool) -> Result<(), Failure> {
 
 /// Returns the key list.
 pub(super) fn help() -> String {
-    let mut text = "Keys of this page: each shows or hides something.\n\n".to_owned();
+    let mut text = "Each key toggles a part of the display.\n\n".to_owned();
     for (key, what) in KEYS {
         text.push_str(&format!("  {key}  {what}\n"));
     }
-    text.push_str("\n  ?  this list\n  q  the end\n\nAny other key: back, and a new look.\n");
+    text.push_str("\n  ?  this list\n  q  quit\n\nPress any other key to return and refresh.\n");
     text
 }
 

@@ -117,7 +117,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     if let Some(word) = options.free.first() {
-        return Err(Failure::usage(format!("unexpected word `{word}`")).cure("see --help"));
+        return Err(Failure::usage(format!("unexpected argument `{word}`")).cure("see --help"));
     }
     match asked.look.form {
         Form::Xml => tool.output_as("xml")?,
@@ -188,7 +188,7 @@ impl Asked {
                     "xml" => Form::Xml,
                     "none" => Form::Nothing,
                     other => {
-                        let text = format!("there is no output form `{other}`");
+                        let text = format!("unknown output format `{other}`");
                         return Err(Failure::usage(text)
                             .cure("--output-as=console, text, html, xml or none"));
                     }
@@ -238,8 +238,8 @@ impl Asked {
             "simple-status" => self.look.simple = true,
             "interval" => {
                 let ms = span::parse_ms(&value).map_err(|_| {
-                    Failure::usage(format!("`{value}` is no time span"))
-                        .cure("write for example 5, 500ms, 2min or PT10S")
+                    Failure::usage(format!("`{value}` is not a valid interval"))
+                        .cure("use for example 5, 500ms, 2min or PT10S")
                 })?;
                 self.interval = Some(Duration::from_millis(ms.max(100)));
             }
@@ -262,7 +262,7 @@ impl Asked {
             "1" => Change::Add(Sections::FENCING_FAILED | Sections::FENCING_PENDING),
             "" | "2" | "3" => Change::Include("fencing".into()),
             other => {
-                let text = format!("there is no level `{other}` of fence history");
+                let text = format!("invalid fence history level `{other}`");
                 return Err(Failure::usage(text).cure("--fence-history=0, 1, 2 or 3"));
             }
         });
@@ -378,7 +378,7 @@ fn framed(tool: &Tool, elements: Vec<Element>, exit: CrmExit, errors: &[String])
 /// files exist when this returns.
 fn detach(tool: &mut Tool, asked: &Asked, args: &[String]) -> Result<(), Failure> {
     if asked.output_to.is_none() && asked.agent.is_none() {
-        let text = "--daemonize has nowhere to write to";
+        let text = "--daemonize requires an output file";
         return Err(Failure::usage(text).cure("add --output-to=FILE"));
     }
     let text = one_page(tool, asked, &asked.look.head, &mut None)?;

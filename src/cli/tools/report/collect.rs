@@ -139,8 +139,10 @@ async fn output(program: &Path, words: &[&str]) -> Result<String, String> {
     let (out, err) = (ended.stdout.text(), ended.stderr.text());
     match ended.how {
         How::Exited(0) => Ok(out),
-        How::Exited(code) if !out.is_empty() => Ok(format!("{out}\n{err}(it ended with {code})\n")),
-        How::Exited(code) => Err(format!("it ended with {code}: {}", err.trim())),
+        How::Exited(code) if !out.is_empty() => {
+            Ok(format!("{out}\n{err}(exited with status {code})\n"))
+        }
+        How::Exited(code) => Err(format!("exited with status {code}: {}", err.trim())),
         How::CannotExec(_, why) => Err(why),
         other => Err(format!("{other:?}")),
     }
@@ -281,9 +283,9 @@ impl Report<'_> {
             env!("CARGO_PKG_VERSION"),
             self.period.text(),
         );
-        text.push_str("\nValues of passwords and the like are masked.\n");
+        text.push_str("\nPasswords and similar values are masked.\n");
         if !self.missing.is_empty() {
-            text.push_str("\nNot in it:\n");
+            text.push_str("\nNot collected:\n");
             for missing in &self.missing {
                 text.push_str(&format!("  {missing}\n"));
             }

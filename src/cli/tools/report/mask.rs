@@ -32,7 +32,8 @@ impl Masks {
         let mut names = names();
         for pattern in more {
             Regex::new(pattern).map_err(|error| {
-                Failure::usage(format!("-p {pattern}: {error}")).cure("a regular expression")
+                Failure::usage(format!("-p {pattern}: {error}"))
+                    .cure("specify a valid regular expression")
             })?;
             names.push_str(&format!("|{pattern}"));
         }

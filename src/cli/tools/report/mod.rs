@@ -86,7 +86,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     while let Some((name, value)) = options.next()? {
         match name {
             "help" | "usage" => {
-                let what = "collect what is needed to look into a problem, in DEST.tar.bz2";
+                let what = "collect diagnostic data in DEST.tar.bz2";
                 return help(tool, "crm_report", what, OPTIONS);
             }
             "version" | "features" => return version(tool),
@@ -107,7 +107,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "rsh" => asked.rsh = Some(value),
             "cts" | "cts-log" => {
                 return Err(Failure::usage(format!(
-                    "--{name}: there are no such tests here"
+                    "--{name}: CTS tests are not supported"
                 )));
             }
             _ => {}
@@ -117,8 +117,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         ([], _) => {}
         ([dest], None) => asked.dest = Some(dest.clone()),
         (words, _) => {
-            let text = format!("unexpected words: {}", words.join(" "));
-            return Err(Failure::usage(text).cure("one DEST; put times between quotes"));
+            let text = format!("unexpected arguments: {}", words.join(" "));
+            return Err(Failure::usage(text).cure("specify only one DEST, and quote the times"));
         }
     }
     report(tool, &asked)
@@ -127,8 +127,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 fn report(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let now_s = clock::wall_s();
     let Some(from) = &asked.from else {
-        return Err(Failure::usage("it is not said when it began")
-            .cure("--from \"YYYY-M-D H:M:S\", a time before the problems"));
+        return Err(Failure::usage("no start time specified")
+            .cure("use --from \"YYYY-M-D H:M:S\" with a time before the problem began"));
     };
     let period = Period {
         from_s: period::moment(from, now_s)?,
@@ -147,7 +147,7 @@ fn report(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
             "ERROR: Cannot determine nodes; specify --nodes or --single-node",
         )
         .cure(format!(
-            "{} is not there, so this machine is no node",
+            "{} does not exist, so this host is not a cluster node",
             paths.config().display()
         )));
     }
@@ -188,8 +188,8 @@ fn destination(asked: &Asked, now_s: i64) -> Result<(PathBuf, String), Failure> 
         false => PathBuf::from(format!("{}.tar.bz2", dest.trim_end_matches(".tar.bz2"))),
     };
     if target.exists() && !asked.stdout {
-        let text = format!("{} is there already", target.display());
-        return Err(Failure::new(CrmExit::CANNOT_CREATE, text).cure("give another DEST"));
+        let text = format!("{} already exists", target.display());
+        return Err(Failure::new(CrmExit::CANNOT_CREATE, text).cure("specify another DEST"));
     }
     let top = Path::new(dest).file_name().unwrap_or_default();
     let top = top.to_string_lossy();
@@ -228,7 +228,7 @@ fn everything(
         .filter_map(|(name, part)| Some((name, part.as_ref().err()?)))
     {
         tool.error(&format!(
-            "{name} is not in it: {why}; run `crm_report --single-node` there"
+            "{name} is missing from the report: {why}; run `crm_report --single-node` on it"
         ));
     }
     Ok(match (collected, parts.as_slice()) {

@@ -80,7 +80,7 @@ pub(super) fn begin(
             let state = match ask(tool, &name, PartAsk::Collect(wanted.clone())) {
                 Ok(PartAnswer::Begun(number)) => State::Begun(number),
                 Ok(PartAnswer::Failed(why)) => State::Lost(why),
-                Ok(_) => State::Lost("its answer is not to what was asked".to_owned()),
+                Ok(_) => State::Lost("unexpected response".to_owned()),
                 Err(failure) => State::Lost(failure.message),
             };
             let host = host_of(&name);
@@ -135,7 +135,8 @@ pub(super) fn fetch(
                 .await
                 .map_err(|also| format!("{why}; {also}"))?,
         };
-        unpack(&archive, &other.name).map_err(|error| format!("what it sent is broken: {error}"))
+        unpack(&archive, &other.name)
+            .map_err(|error| format!("received a corrupt archive: {error}"))
     });
     Ok(runtime.block_on(join_all(parts)))
 }
@@ -153,17 +154,17 @@ fn by_cluster(tool: &mut Tool, other: &Other) -> Result<Vec<u8>, String> {
             PartAnswer::Piece { bytes, of } if bytes.is_empty() => {
                 return match of == offset {
                     true => Ok(archive),
-                    false => Err(format!("only {offset} of {of} bytes came")),
+                    false => Err(format!("received only {offset} of {of} bytes")),
                 };
             }
             PartAnswer::Piece { bytes, of } if of <= MOST => {
                 let bytes = STANDARD.decode(bytes).map_err(|error| error.to_string())?;
                 archive.extend(bytes);
             }
-            PartAnswer::Piece { of, .. } => return Err(format!("{of} bytes are too many")),
+            PartAnswer::Piece { of, .. } => return Err(format!("archive too large ({of} bytes)")),
             PartAnswer::Collecting => std::thread::sleep(AGAIN),
             PartAnswer::Failed(why) => return Err(why),
-            PartAnswer::Begun(_) => return Err("its answer is not to what was asked".to_owned()),
+            PartAnswer::Begun(_) => return Err("unexpected response".to_owned()),
         }
     }
     Err(format!("not collected within {} s", PATIENCE.as_secs()))
@@ -194,11 +195,11 @@ async fn by_ssh(asked: &Asked, wanted: &PartWanted, other: &Other) -> Result<Vec
     let failed = |why: &str| format!("{name} {user}@{}: {why}", other.host);
     match ended.how {
         How::Exited(0) if !ended.stdout.truncated() => Ok(ended.stdout.bytes()),
-        How::Exited(0) => Err(failed("its report is too long")),
+        How::Exited(0) => Err(failed("the report is too large")),
         How::Exited(code) => {
             let said = ended.stderr.text();
             let last = said.trim().lines().last().unwrap_or_default();
-            Err(failed(&format!("it ended with {code}: {last}")))
+            Err(failed(&format!("exited with status {code}: {last}")))
         }
         How::CannotExec(_, why) => Err(failed(&why)),
         other => Err(failed(&format!("{other:?}"))),
@@ -230,7 +231,7 @@ fn unpack(packed: &[u8], node: &str) -> std::io::Result<Vec<(String, Vec<u8>)>> 
             continue;
         }
         let Some(name) = below(&entry.path()?) else {
-            return Err(std::io::Error::other("a name in it leads elsewhere"));
+            return Err(std::io::Error::other("it contains an unsafe path"));
         };
         let mut content = Vec::new();
         entry.read_to_end(&mut content)?;

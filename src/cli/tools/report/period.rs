@@ -52,8 +52,8 @@ pub(super) fn moment(text: &str, now_s: i64) -> Result<i64, Failure> {
     // Nodes exchange epoch times, since they may be in different time zones.
     let exact = text.strip_prefix('@').and_then(|text| text.parse().ok());
     exact.or_else(|| read(text, now_s)).ok_or_else(|| {
-        Failure::usage(format!("`{text}` is no time"))
-            .cure("\"YYYY-M-D H:M:S\"; seconds, the time or the date may be left out")
+        Failure::usage(format!("`{text}` is not a valid time"))
+            .cure("use \"YYYY-M-D H:M:S\"; the seconds, the time or the date may be omitted")
     })
 }
 

@@ -45,16 +45,16 @@ pub(super) fn of(
         })
         .collect::<String>();
     let mut summary = format!(
-        "Report of {}, put together on {here}, by systole {}\n{}",
+        "Report of {}, assembled on {here} by systole {}\n{}",
         there.join(", "),
         env!("CARGO_PKG_VERSION"),
         period.text(),
     );
     summary.push_str(&format!(
-        "\nWhat each of them could not add stands in its {SUMMARY}.\n"
+        "\nEach node's {SUMMARY} lists the items that it could not collect.\n"
     ));
     if !missing.is_empty() {
-        summary.push_str("\nNot in it:\n");
+        summary.push_str("\nNot collected:\n");
         for missing in &missing {
             summary.push_str(&format!("  {missing}\n"));
         }

@@ -34,7 +34,7 @@ pub(super) fn show(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     if !facts.rscs[rsc].is_primitive() {
         let text = format!("{id} has no parameters of its own to be hashed");
         let code = CrmExit(OcfExit::UNIMPLEMENTED.0);
-        return Err(Failure::new(code, text).cure("name a primitive"));
+        return Err(Failure::new(code, text).cure("specify a primitive"));
     }
     let given = |name: &str| {
         let mut pairs = asked.pairs.iter().rev();

@@ -30,7 +30,7 @@ pub(super) fn relocate(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     let (current, places) = left_by_move(&facts, id, asked.promoted)?;
     if current.as_deref() == Some(node.as_str()) && !asked.force {
         let message = format!("{id} is already active on {node}");
-        return Err(Failure::new(CrmExit::EXISTS, message).cure("--force keeps it there"));
+        return Err(Failure::new(CrmExit::EXISTS, message).cure("use --force to keep it there"));
     }
     let until = until(tool, asked)?;
     // Remove an earlier move to any node and a ban from this node, which would conflict.
@@ -79,9 +79,7 @@ fn left_by_move(
     if places > 1 && facts.rscs[rsc].clone_facts().is_none() {
         let text = format!("{id} is active in {places} locations");
         let failure = Failure::new(CrmExit::MULTIPLE, text);
-        return Err(
-            failure.cure("crm_resource --ban --node NODE says which of them it shall leave")
-        );
+        return Err(failure.cure("select the node to leave with crm_resource --ban --node NODE"));
     }
     let only = nodes.first().filter(|_| places == 1);
     Ok((only.map(|node| facts.nodes[*node].name.to_string()), places))
@@ -156,9 +154,7 @@ fn ban_current(tool: &mut Tool, asked: &Asked, facts: &Facts) -> Result<(), Fail
             };
             let many = nodes.len();
             let message = format!("Resource '{id}' not moved: active in {many} locations{also}");
-            return Err(
-                Failure::usage(message).cure("name the node that it shall leave with --node")
-            );
+            return Err(Failure::usage(message).cure("specify the node to leave with --node"));
         }
     };
     let root = tool.access.cib()?.into_root();
@@ -201,7 +197,7 @@ fn until(tool: &mut Tool, asked: &Asked) -> Result<Option<String>, Failure> {
     };
     let duration = Duration::parse(text).ok_or_else(|| {
         Failure::usage(format!("Invalid duration specified: {text}"))
-            .cure("a duration of ISO 8601, such as PT1H or P2D")
+            .cure("use an ISO 8601 duration, such as PT1H or P2D")
     })?;
     let end = DateTime::from_epoch(clock::wall_s()).plus(&duration);
     let end = end.to_string();

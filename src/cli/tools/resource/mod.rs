@@ -206,7 +206,7 @@ fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<Asked>, Failure> {
             }
             _ => {
                 return Err(
-                    Failure::usage(format!("{word:?} belongs to no option")).cure(
+                    Failure::usage(format!("unexpected argument {word:?}")).cure(
                         "NAME=VALUE overrides a parameter, for --digests, --validate and --force-*",
                     ),
                 );
@@ -285,14 +285,14 @@ fn check_agent(asked: &Asked) -> Result<(), Failure> {
     }
     if asked.command != "validate" && !asked.command.starts_with("force-") {
         return Err(Failure::usage(
-            "--class, --agent and --provider go with --validate and --force-* alone",
+            "--class, --agent and --provider can only be used with --validate and --force-*",
         ));
     }
     if asked.rsc.is_some() {
         return Err(Failure::usage(
             "--resource can't be used with --class, --agent and --provider",
         )
-        .cure("name a resource, or an agent"));
+        .cure("specify either a resource or an agent"));
     }
     Ok(())
 }

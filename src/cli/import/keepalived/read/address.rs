@@ -22,14 +22,15 @@ pub(super) fn address(
         None => (first, None),
     };
     let Ok(ip) = text.parse::<IpAddr>() else {
-        super::ignored(line, &format!("{text:?} is no address"), draft);
+        super::ignored(line, &format!("{text:?} is not an IP address"), draft);
         return;
     };
     let most = if ip.is_ipv4() { 32 } else { 128 };
     let good = |length: &str| length.parse().ok().filter(|length| *length <= most);
     let prefix = length.and_then(good);
     if let (Some(length), None) = (length, prefix) {
-        let text = format!("{length:?} is no length of a prefix: {most}, as keepalived does it");
+        let text =
+            format!("{length:?} is not a valid prefix length; using {most}, as keepalived does");
         draft.nothing(&line.at, line.text(), text);
     }
     let mut address = Address {
@@ -57,7 +58,8 @@ pub(super) fn address(
                     _ => draft.nothing(
                         &line.at,
                         format!("label {label}"),
-                        "a label is INTERFACE:LABEL, of IPv4 addresses only (params iflabel)",
+                        "a label must be INTERFACE:LABEL and is supported for IPv4 addresses only \
+                         (params iflabel)",
                     ),
                 }
             }
@@ -69,23 +71,32 @@ pub(super) fn address(
             "-nodad" | "nodad" => address.nodad = true,
             "no_track" => address.no_track = true,
             "preferred_lft" => address.preferred_lft = Some(next()),
-            "use_vmac" => draft.nothing(&line.at, word.as_str(), "an address has the MAC of its host"),
+            "use_vmac" => draft.nothing(
+                &line.at,
+                word.as_str(),
+                "an address uses the MAC address of its host",
+            ),
             "home" | "mngtmpaddr" | "autojoin" => draft.nothing(
                 &line.at,
                 word.as_str(),
-                "the agent has nothing like it; a program called by alert_notify (on_master) can set it: ip address change",
+                "the agent does not support this flag; a script called by alert_notify \
+                 (on_master) can set it: ip address change",
             ),
             "track_group" => {
                 let _ = next();
-                draft.not_needed(&line.at, word.as_str(), "an address that is gone is seen by the monitor");
+                draft.not_needed(
+                    &line.at,
+                    word.as_str(),
+                    "the monitor detects a missing address",
+                );
             }
             "scope" => match next().as_str() {
-                "global" => draft.not_needed(&line.at, "scope global", "it is so without a word"),
+                "global" => draft.not_needed(&line.at, "scope global", "it is the default"),
                 other => draft.nothing(
                     &line.at,
                     format!("scope {other}"),
-                    "the address is set with scope global: where it must not be the source of what the host sends, give \
-                     its route a src",
+                    "the address is added with scope global; if it must not be a source address \
+                     for the host's traffic, set src on the route",
                 ),
             },
             "peer" => {
@@ -93,13 +104,14 @@ pub(super) fn address(
                 draft.nothing(
                     &line.at,
                     format!("{word} {value}"),
-                    "the agent sets no peer; a route to it does the same: ocf:systole:Routes with routes=\"PEER dev INTERFACE\"",
+                    "the agent does not set a peer; a route has the same effect: \
+                     ocf:systole:Routes with routes=\"PEER dev INTERFACE\"",
                 );
             }
             _ => draft.nothing(
                 &line.at,
                 word.as_str(),
-                "this word is not known here; leave it out",
+                "this keyword is not known; remove it",
             ),
         }
     }
@@ -123,18 +135,19 @@ pub(super) fn path(line: &Item, parameter: &'static str, it: &mut Instance, draf
             // keepalived-specific keywords: `gw` means `via`, and tracking is left to the monitor.
             "gw" if parameter == "routes" => words.push("via"),
             "no_track" => {
-                draft.not_needed(&line.at, word, "the monitor looks at the routes as a whole");
+                draft.not_needed(&line.at, word, "the monitor checks all routes together");
             }
             "track_group" => {
                 let _ = all.next();
-                draft.not_needed(&line.at, word, "the monitor looks at the routes as a whole");
+                draft.not_needed(&line.at, word, "the monitor checks all routes together");
             }
             "or" if parameter == "routes" => {
                 let second = all.next().unwrap_or_default();
                 draft.nothing(
                     &line.at,
                     format!("or {second}"),
-                    "a second gateway is a second path: nexthop via FIRST nexthop via SECOND",
+                    "use a multipath route for a second gateway: nexthop via FIRST nexthop via \
+                     SECOND",
                 );
             }
             _ => words.push(word),

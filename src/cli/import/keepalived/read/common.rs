@@ -72,7 +72,8 @@ fn sync(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<(), Bro
     draft.became(
         &line.at,
         line.text(),
-        "params sync of the virtual servers: who has the address tells of connections, the others listen",
+        "params sync of the virtual servers: the node with the address sends connection state, \
+         and the others receive it",
     );
     Ok(())
 }
@@ -115,12 +116,13 @@ pub(super) fn ssl(item: &Item, globals: &mut Globals, draft: &mut Draft) -> Resu
             "ca" => draft.not_needed(
                 at,
                 text,
-                "SSL_GET asks whether a server answers, and takes any certificate",
+                "SSL_GET only checks that the server responds, and accepts any certificate",
             ),
             "password" => draft.nothing(
                 at,
                 "password",
-                "keep the key without one, readable for root alone: openssl pkey -in KEY -out NEW",
+                "store the key without a password, readable only by root: openssl pkey -in KEY \
+                 -out NEW",
             ),
             _ => super::unknown(line, draft),
         }
@@ -131,7 +133,7 @@ pub(super) fn ssl(item: &Item, globals: &mut Globals, draft: &mut Draft) -> Resu
             globals.balancing.insert("ssl", words);
             draft.became(&item.at, item.text(), "params ssl of the virtual servers");
         }
-        Ok(None) => draft.not_needed(&item.at, item.text(), "it names no certificate"),
+        Ok(None) => draft.not_needed(&item.at, item.text(), "no certificate is specified"),
         Err(why) => draft.nothing(&item.at, item.text(), why),
     }
     Ok(())

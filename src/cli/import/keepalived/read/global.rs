@@ -124,13 +124,15 @@ fn mail(line: &Item, globals: &mut Globals, draft: &mut Draft) -> Result<bool, B
                 false => draft.nothing(
                     &line.at,
                     line.text(),
-                    "mail is about the whole cluster: a rule or select in the alert says what is left out",
+                    "mail covers the whole cluster: use a rule or select in the alert to define \
+                     what is left out",
                 ),
             }
             return Ok(true);
         }
         "no_email_faults" | "no_checker_emails" => {
-            let instead = "mail is about the whole cluster: a rule or select in the alert says what is left out";
+            let instead = "mail covers the whole cluster: use a rule or select in the alert to define what \
+                 is left out";
             draft.nothing(&line.at, line.text(), instead);
             return Ok(true);
         }
@@ -150,22 +152,30 @@ fn other(line: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> 
     let globals = &mut host.globals;
     match super::first(line) {
         "router_id" | "lvs_id" => {
-            draft.not_needed(at, text, "a node's name is given with systole init or join");
+            draft.not_needed(at, text, "node names are set with systole init or join");
         }
         "default_interface" => {
             let nic = value(line)?;
             globals.nic = Some(nic.to_owned());
-            draft.became(at, text, format!("params nic={nic} of instances that name no interface"));
+            draft.became(
+                at,
+                text,
+                format!("params nic={nic} of instances without an interface"),
+            );
         }
         "script_user" => {
             value(line)?;
             globals.user = notify::user(&line.words[1..]);
-            draft.became(at, text, "params user of checks, alerts and virtual servers");
+            draft.became(
+                at,
+                text,
+                "params user of checks, alerts and virtual servers",
+            );
         }
         "enable_script_security" => draft.not_needed(
             at,
             text,
-            "programs run as their user; who may write them is for the permissions of their files",
+            "scripts run as their configured user; protect them with file permissions",
         ),
         "notify_fifo" | "vrrp_notify_fifo" => {
             let pipe = value(line)?;
@@ -179,23 +189,31 @@ fn other(line: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> 
         }
         "notify_fifo_script" | "vrrp_notify_fifo_script" => {
             globals.fifo_reader = Some((at.clone(), value(line)?.to_owned()));
-            draft.became(at, text, "a clone of ocf:systole:process that reads it on each node");
+            draft.became(
+                at,
+                text,
+                "a clone of ocf:systole:process that reads it on each node",
+            );
         }
         "fifo_write_vrrp_states_on_reload" => draft.nothing(
             at,
             text,
-            "a changed configuration moves nothing and tells nothing; crm status says where everything is",
+            "a configuration reload moves nothing and sends no notifications; crm status shows \
+             the current state",
         ),
         "vrrp_notify_priority_changes" => draft.nothing(
             at,
             text,
-            "priorities are scores that rules change: let an alert tell of the node attributes in them \
-             (select attributes { NAME })",
+            "priorities are scores modified by rules: use an alert on the node attributes in \
+             those rules (select attributes { NAME })",
         ),
-        "startup_script" | "shutdown_script" | "startup_script_timeout" | "shutdown_script_timeout" => draft.nothing(
+        "startup_script"
+        | "shutdown_script"
+        | "startup_script_timeout"
+        | "shutdown_script_timeout" => draft.nothing(
             at,
             text,
-            "put it into the unit of the daemon: ExecStartPre= and ExecStopPost= of systole.service",
+            "add it to the daemon's unit: ExecStartPre= and ExecStopPost= of systole.service",
         ),
         "checker_log_all_failures" => {
             globals.balancing.insert("log_all", is_on(line).to_string());
@@ -204,16 +222,20 @@ fn other(line: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> 
         "lvs_flush" | "lvs_flush_on_stop" => draft.not_needed(
             at,
             text,
-            "each virtual server looks after its own entries, and leaves those of others alone",
+            "each virtual server manages only its own IPVS entries",
         ),
         "rs_init_notifies" => draft.nothing(
             at,
             text,
-            "programs are called when something changes; what must know the state at once can ask: crm_attribute --name \
-             lb-NAME-servers",
+            "scripts are called only on changes; to get the current state, run: crm_attribute \
+             --name lb-NAME-servers",
         ),
         "net_namespace" | "net_namespace_ipvs" => {
-            draft.nothing(at, text, "it belongs outside of global_defs, where it becomes params network_namespace");
+            draft.nothing(
+                at,
+                text,
+                "it belongs outside of global_defs, where it becomes params network_namespace",
+            );
         }
         "vrrp_strict" if is_on(line) && host.is_mixed => {
             globals.spoken.insert("accept", "false".to_owned());
@@ -222,26 +244,40 @@ fn other(line: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> 
         "vrrp_strict" if is_on(line) => draft.nothing(
             at,
             text,
-            "it would keep the addresses from taking connections, which few want: where it is wanted, drop them with a \
-             rule of the firewall",
+            "it would stop the addresses from accepting connections, which is rarely intended; if \
+             it is, drop them with a firewall rule",
         ),
-        "vrrp_strict" => draft.not_needed(at, text, "the addresses take connections"),
+        "vrrp_strict" => draft.not_needed(at, text, "the addresses accept connections"),
         "vmac_prefix" | "vmac_addr_prefix" => {
-            draft.not_needed(at, text, "an address has the MAC of its host, and no interface of its own");
+            draft.not_needed(
+                at,
+                text,
+                "an address uses the MAC address of its host and has no interface of its own",
+            );
         }
         "namespace_with_ipsets" => draft.not_needed(at, text, ABOUT_KEEPALIVED),
-        word if word.starts_with("nftables") || word.starts_with("vrrp_iptables") || word.starts_with("vrrp_ipsets")
+        word if word.starts_with("nftables")
+            || word.starts_with("vrrp_iptables")
+            || word.starts_with("vrrp_ipsets")
             || word == "iptables" =>
         {
-            draft.not_needed(at, text, "each virtual server has a table of its own, and nothing else needs one");
+            draft.not_needed(
+                at,
+                text,
+                "each virtual server has its own table, and nothing else needs one",
+            );
         }
-        word if word.starts_with("snmp_") || word.starts_with("enable_snmp") || word == "enable_traps"
-            || word == "enable_dbus" || word == "dbus_service_name" =>
+        word if word.starts_with("snmp_")
+            || word.starts_with("enable_snmp")
+            || word == "enable_traps"
+            || word == "enable_dbus"
+            || word == "dbus_service_name" =>
         {
             draft.nothing(
                 at,
                 text,
-                "ask for the state instead: crm_mon --output-as=xml, systole web for Prometheus, or let an alert tell",
+                "query the state instead with crm_mon --output-as=xml or systole web \
+                 (Prometheus), or use an alert",
             );
         }
         word if is_about_processes(word) => draft.not_needed(at, text, ABOUT_KEEPALIVED),

@@ -15,7 +15,7 @@ use super::{
 pub(super) fn instance(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<(), Broken> {
     let name = name(item)?;
     if let Some(known) = host.instances.iter().find(|known| known.name == name) {
-        let why = format!("{name} is there since line {}", known.at.line);
+        let why = format!("{name} is already defined on line {}", known.at.line);
         ignored(item, &why, draft);
         return Ok(());
     }
@@ -32,11 +32,11 @@ pub(super) fn instance(item: &Item, host: &mut Host, draft: &mut Draft) -> Resul
 }
 
 /// The reason for omitting protocol keywords when VRRP is not used.
-const NOT_SPOKEN: &str = "it is about the VRRP protocol, which is not spoken";
-const FOUND: &str =
-    "nodes find each other by the addresses they joined with (systole join --address)";
-const TLS: &str = "nodes speak mutual TLS only, with a certificate of their own each";
-const LEASES: &str = "a lost node is noticed after 0.35 s; profile = \"fast\" or \"wan\" in /etc/systole/systole.toml changes that";
+const NOT_SPOKEN: &str = "it configures the VRRP protocol, which is not used";
+const FOUND: &str = "nodes use the addresses given when they joined (systole join --address)";
+const TLS: &str = "nodes always use mutual TLS, each with its own certificate";
+const LEASES: &str = "a node failure is detected after 0.35 s; to change that, set profile = \"fast\" or \"wan\" \
+     in /etc/systole/systole.toml";
 
 /// Notes the speaker parameter that a line became or, outside mixed mode, why it is not needed.
 fn tell(line: &Item, host: &Host, parameter: &str, why_not: &str, draft: &mut Draft) {
@@ -79,8 +79,7 @@ pub(super) fn spoken(
             ("startup_delay", whole, NOT_SPOKEN)
         }
         "startup_delay" => {
-            let why =
-                "nodes wait for quorum, and what runs is looked for before anything is started";
+            let why = "nodes wait for quorum and probe resources before starting anything";
             draft.not_needed(&line.at, line.text(), why);
             return Ok(true);
         }
@@ -98,7 +97,7 @@ pub(super) fn spoken(
         ),
         "check_unicast_src" | "unicast_fault_no_peer" => {
             // A speaker with peers ignores other senders, and reports it if it has no peers.
-            let why = "other speakers than its peers are not obeyed";
+            let why = "adverts from hosts other than its peers are ignored";
             draft.not_needed(
                 &line.at,
                 line.text(),
@@ -164,21 +163,21 @@ fn instance_line(
             // An invalid priority is an error: address ownership must not be guessed.
             let good = value(line)?.parse().ok().filter(|number| (0..=255).contains(number));
             let Some(priority) = good else {
-                let text = format!("{:?} is no number from 0 to 255", value(line)?);
-                return Err(Broken::at(&line.at, text).cure("write a number from 1 to 255; keepalived takes 100 now"));
+                let text = format!("{:?} is not a number from 0 to 255", value(line)?);
+                return Err(Broken::at(&line.at, text).cure("use a number from 1 to 255; keepalived currently falls back to 100"));
             };
             draft.became(&line.at, text, format!("a location with score {priority} on {}", host.name));
             it.priority = (line.at.clone(), priority);
         }
         "preempt" => {
             if let Some(before) = it.nopreempt.take() {
-                draft.not_needed(&before, "nopreempt", format!("line {} takes it back", line.at.line));
+                draft.not_needed(&before, "nopreempt", format!("overridden by line {}", line.at.line));
             }
-            draft.became(&line.at, text, "meta resource-stickiness=0: it goes back to the highest priority");
+            draft.became(&line.at, text, "meta resource-stickiness=0: it fails back to the host with the highest priority");
         }
         "virtual_router_id" => {
             it.router_id = number(line, (1, 255), draft);
-            tell(line, host, "vrid", "nodes know each other by their certificates", draft);
+            tell(line, host, "vrid", "nodes identify each other by certificate", draft);
         }
         "authentication" => {
             for pair in block(line)? {
@@ -207,7 +206,7 @@ fn instance_line(
             }
         }
         _ if track::is_tracking(word) => track::tracks(line, host, &mut it.tracks, draft)?,
-        "track_src_ip" => draft.not_needed(&line.at, text, "an address that is gone is seen by the monitor"),
+        "track_src_ip" => draft.not_needed(&line.at, text, "the monitor detects a missing address"),
         "dont_track_primary" => {
             it.dont_track_primary = true;
             draft.became(&line.at, text, "params check_link_status=false of the addresses");
@@ -222,32 +221,34 @@ fn instance_line(
         }
         "accept" if host.is_mixed => {
             it.spoken.remove("accept");
-            draft.not_needed(&line.at, text, "the addresses take connections");
+            draft.not_needed(&line.at, text, "the addresses accept connections");
         }
         "use_vmac" | "use_vmac_addr" | "vmac_xmit_base" | "use_ipvlan" | "vmac_group" => draft.nothing(
             &line.at,
             text,
-            "an address has the MAC of its host; a move is made known by ARP requests and replies, which all but a few \
-             old devices obey",
+            "an address uses the MAC address of its host; moves are announced with gratuitous ARP \
+             requests and replies, which all but a few old devices honour",
         ),
         "no_accept" => draft.nothing(
             &line.at,
             text,
-            "the address takes connections for itself, too: drop what must not arrive with a rule of the firewall",
+            "the address also accepts connections itself: drop unwanted traffic with a firewall \
+             rule",
         ),
         "strict_mode" if is_on(line) => draft.nothing(
             &line.at,
             text,
-            "it would keep the address from taking connections: where that is wanted drop them with a rule of the firewall",
+            "it would stop the address from accepting connections; if that is intended, drop them \
+             with a firewall rule",
         ),
-        "accept" | "strict_mode" => draft.not_needed(&line.at, text, "the address takes connections"),
+        "accept" | "strict_mode" => draft.not_needed(&line.at, text, "the address accepts connections"),
         "vrf" => draft.nothing(
             &line.at,
             text,
-            "name the interface within it: its addresses belong to the VRF (params nic)",
+            "specify an interface in the VRF; its addresses then belong to the VRF (params nic)",
         ),
         "promote_secondaries" => {
-            draft.not_needed(&line.at, text, "the agent sets it: other addresses stay when one goes");
+            draft.not_needed(&line.at, text, "the agent sets it, so removing one address keeps the others");
         }
         "lvs_sync_daemon_interface" => draft.became(&line.at, text, "params sync of the virtual servers"),
         "skew_time" | "start_delay" => draft.not_needed(&line.at, text, LEASES),
@@ -345,7 +346,7 @@ pub(super) fn sync_group(item: &Item, host: &mut Host, draft: &mut Draft) -> Res
                 track::tracks(line, host, &mut group.tracks, draft)?
             }
             "global_tracking" | "sync_group_tracking_weight" => {
-                let why = "what is tracked counts for the group as a whole";
+                let why = "tracked checks apply to the whole group";
                 draft.not_needed(&line.at, line.text(), why);
             }
             _ => unknown(line, draft),
@@ -354,7 +355,7 @@ pub(super) fn sync_group(item: &Item, host: &mut Host, draft: &mut Draft) -> Res
     if group.members.is_empty() {
         ignored(item, "the group has no vrrp_instance", draft);
     } else {
-        let new = "one group: its addresses are on one node, always";
+        let new = "one group, whose addresses always run on the same node";
         draft.became(&item.at, item.text(), new);
         host.groups.push(group);
     }

@@ -32,23 +32,22 @@ pub(super) fn notified(
         "notify" => "on_any",
         "notify_master_rx_lower_pri" if host.is_mixed => "on_lower",
         "notify_master_rx_lower_pri" => {
-            let why = "the cluster decides who has the address, so nobody of a lower priority ever claims it";
+            let why = "the cluster assigns the address, so a lower-priority host never claims it";
             draft.not_needed(at, text, why);
             return Ok(true);
         }
         "notify_deleted" => {
-            let why =
-                "whoever deletes the resource stops it first, and its programs are told of that";
+            let why = "a resource is stopped before it is deleted, which notifies its scripts";
             draft.not_needed(at, text, why);
             return Ok(true);
         }
         "notify_priority_changes" => {
             if is_on(line) {
-                let instead = "priorities are scores that rules change: let an alert tell of the node attributes in them \
-                               (select attributes { NAME })";
+                let instead = "priorities are scores modified by rules: use an alert on the node attributes \
+                     in those rules (select attributes { NAME })";
                 draft.nothing(at, text, instead);
             } else {
-                draft.not_needed(at, text, "it is off");
+                draft.not_needed(at, text, "it is disabled");
             }
             return Ok(true);
         }
@@ -57,7 +56,8 @@ pub(super) fn notified(
                 let new = "the alert with alert_mail, if there is a notification_email";
                 draft.became(at, text, new);
             } else {
-                let instead = "mail is about the whole cluster: a rule or select in the alert says what is left out";
+                let instead = "mail covers the whole cluster: use a rule or select in the alert to define \
+                     what is left out";
                 draft.nothing(at, text, instead);
             }
             return Ok(true);
@@ -92,7 +92,8 @@ fn command<'l>(line: &'l Item, draft: &mut Draft) -> Result<(String, &'l [String
     };
     if rest.first().is_some_and(is_state) || rest.len() > 2 {
         let words = rest.join(" ");
-        let new = "words for the program; keepalived takes them for a user, since there are no quotes around program and words";
+        let new = "arguments of the script; keepalived treats them as a user name because the script \
+             and its arguments are not quoted";
         draft.became(&line.at, words.as_str(), new);
         return Ok((format!("{program} {words}"), &[]));
     }

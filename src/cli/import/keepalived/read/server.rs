@@ -58,7 +58,7 @@ pub(super) fn server(
         return Ok(());
     }
     if host.servers.iter().any(|known| known.name == name) {
-        ignored(item, "this virtual server is there already", draft);
+        ignored(item, "this virtual server is already defined", draft);
         return Ok(());
     }
     let mut mails = false;
@@ -67,14 +67,14 @@ pub(super) fn server(
         return Ok(());
     };
     if !config.iter().any(|line| line.is("protocol")) {
-        let text = "none is given, which means UDP, whatever its servers are; it is kept so: for web servers and most others \
-                    add protocol TCP;";
+        let text = "none is given, which means UDP regardless of the real servers, and this is kept; for \
+             web servers and most other services, add protocol TCP;";
         draft.became(&item.at, "protocol", text);
     }
     draft.became(
         &item.at,
         item.text(),
-        "a clone of ocf:systole:VirtualServer, with the same words in params config",
+        "a clone of ocf:systole:VirtualServer, with the same settings in params config",
     );
     host.servers.push(Server {
         at: item.at.clone(),
@@ -112,16 +112,19 @@ impl Fronts {
             Ok(all) => {
                 for address in all {
                     self.addresses.insert(address);
-                    self.texts.push(format!("{address} {port}").trim_end().to_owned());
+                    self.texts
+                        .push(format!("{address} {port}").trim_end().to_owned());
                 }
             }
-            Err(Range::Unreadable) => ignored(line, &format!("{range:?} is no address"), draft),
+            Err(Range::Unreadable) => {
+                ignored(line, &format!("{range:?} is not an IP address"), draft)
+            }
             Err(Range::TooLong) => draft.nothing(
                 &line.at,
                 line.text(),
                 format!(
-                    "these are more than {RANGE} addresses: mark their packets (nft ... meta mark set 7) and write \
-                     virtual_server fwmark 7"
+                    "the range has more than {RANGE} addresses: mark their packets (nft ... meta \
+                     mark set 7) and use virtual_server fwmark 7"
                 ),
             ),
         }
@@ -185,11 +188,7 @@ fn lines(block: &[Item], host: &Host, mails: &mut bool, draft: &mut Draft) -> Ve
             "lb_kind" => "lvs_method",
             "nb_get_retry" | "nb_sock_retry" => "retry",
             "nat_mask" => {
-                draft.not_needed(
-                    &line.at,
-                    line.text(),
-                    "nothing reads it any more, and it is left out",
-                );
+                draft.not_needed(&line.at, line.text(), "obsolete; left out");
                 continue;
             }
             "smtp_alert" => {
@@ -210,14 +209,14 @@ fn lines(block: &[Item], host: &Host, mails: &mut bool, draft: &mut Draft) -> Ve
             block: None,
         };
         if today != word {
-            draft.became(&line.at, word, format!("{today}, its name today"));
+            draft.became(&line.at, word, format!("{today}, its current name"));
             today.clone_into(&mut new.words[0]);
         }
         if let (true, Some(name)) = (line.is("track_file"), line.words.get(1)) {
             let known = host.script(&Test::File(name.clone(), 0));
             match known.and_then(|it| Some((it, it.file.as_ref()?))) {
                 Some((known, file)) => {
-                    draft.became(&line.at, line.text(), format!("the file itself: {file}"));
+                    draft.became(&line.at, line.text(), format!("the file path: {file}"));
                     new.words[1].clone_from(file);
                     if known.weight != 1 && !block.iter().any(|line| line.is("weight")) {
                         let factor = if known.reverse {
@@ -267,7 +266,7 @@ fn taken(
         };
         let cure = broken.cure.unwrap_or_default();
         let why = format!(
-            "the agent does not take it, and it is left out: {}; {cure}",
+            "left out because the agent rejects it: {}; {cure}",
             broken.message
         );
         let at = usize::try_from(broken.at.line).unwrap_or(usize::MAX);

@@ -9,8 +9,8 @@ use crate::cli::import::note::Broken;
 use super::{block, first, ignored, name, notify, number, number_of, seconds, unknown, value};
 
 /// The suggested alternative to BFD.
-pub(super) const WITHOUT_BFD: &str = "BFD is not spoken here: a lost node is noticed in a fraction of a second by its \
-     lease; for a lost path use ocf:pacemaker:ping with a location rule";
+pub(super) const WITHOUT_BFD: &str = "BFD is not supported: a node failure is detected through its lease in under a second; to \
+     detect a path failure, use ocf:pacemaker:ping with a location rule";
 
 /// The valid weight range; keepalived allows one more for files and processes.
 const WEIGHT: (i32, i32) = (-254, 254);
@@ -25,7 +25,7 @@ fn weight(
     let number = number_of(line, value(line).ok()?, range, draft)?;
     script.weight = number;
     script.reverse = line.words.get(2).is_some_and(|word| word == "reverse");
-    Some("the score of location rules about it")
+    Some("the score in the location rules")
 }
 
 /// Stores a check unless its name is already taken.
@@ -33,7 +33,7 @@ fn keep(item: &Item, script: Script, host: &mut Host, draft: &mut Draft) {
     match host.script(&script.test) {
         Some(known) => {
             let why = format!(
-                "{} is there since line {}",
+                "{} is already defined on line {}",
                 script.test.name(),
                 known.at.line
             );
@@ -66,8 +66,9 @@ pub(super) fn script(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<
             "script" => {
                 run.command = value(line)?.to_owned();
                 if line.words.len() > 2 {
-                    let instead = "without quotes keepalived calls the program alone, and so does this: write the program and \
-                                   its words in quotes if they are meant";
+                    let instead = "without quotes, keepalived runs the script without these arguments, and \
+                         so does the imported check: quote the script and its arguments to pass \
+                         them";
                     draft.nothing(&line.at, line.words[2..].join(" "), instead);
                 }
                 Some("params command")
@@ -152,11 +153,11 @@ pub(super) fn process(item: &Item, host: &mut Host, draft: &mut Draft) -> Result
             }
             "quorum" => number(line, (1, 65_535), draft).map(|least| {
                 wanted.least = least;
-                "params command, which counts"
+                "the process count in params command"
             }),
             "quorum_max" => number(line, (0, 65_535), draft).map(|most| {
                 wanted.most = Some(most);
-                "params command, which counts"
+                "the process count in params command"
             }),
             "weight" => {
                 value(line)?;
@@ -183,7 +184,7 @@ pub(super) fn process(item: &Item, host: &mut Host, draft: &mut Draft) -> Result
         }
     }
     if wanted.words.is_empty() {
-        ignored(item, "it names no process", draft);
+        ignored(item, "no process is specified", draft);
         return Ok(());
     }
     script.run.command = wanted.command();
@@ -284,10 +285,14 @@ pub(super) fn file(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<()
                 let number = line.words.get(1).filter(|word| word.parse::<i32>().is_ok());
                 script.run.first = Some(number.map_or("0", String::as_str).to_owned());
                 if overwrites {
-                    let instead = "the file is left as it is when a host starts; let whoever writes it do that";
+                    let instead = "the file is not modified when a host starts; have the program that \
+                         writes it reset it";
                     draft.nothing(&line.at, "overwrite", instead);
                 }
-                Some("params first: the number while there is no such file, which is not made")
+                Some(
+                    "params first (the value used while the file does not exist; it is not \
+                     created)",
+                )
             }
             _ => {
                 unknown(line, draft);
@@ -299,7 +304,7 @@ pub(super) fn file(item: &Item, host: &mut Host, draft: &mut Draft) -> Result<()
         }
     }
     if script.file.is_none() {
-        ignored(item, "it names no file", draft);
+        ignored(item, "no file is specified", draft);
         return Ok(());
     }
     keep(item, script, host, draft);
@@ -360,7 +365,7 @@ pub(super) fn tracks(
                 _ => draft.nothing(
                     &line.at,
                     word.as_str(),
-                    "this word is not known here, nor to keepalived; leave it out",
+                    "this keyword is not known to the importer or to keepalived; remove it",
                 ),
             }
         }
@@ -374,11 +379,11 @@ pub(super) fn tracks(
         }
         let what = match &track.test {
             Test::Link(nic) => {
-                format!("ocf:heartbeat:ethmonitor, and a location rule about ethmonitor-{nic}")
+                format!("ocf:heartbeat:ethmonitor, and a location rule on ethmonitor-{nic}")
             }
-            Test::Script(name) => format!("a location rule about the node attribute check-{name}"),
+            Test::Script(name) => format!("a location rule on the node attribute check-{name}"),
             Test::Process(name) => {
-                format!("a location rule about the node attribute process-{name}")
+                format!("a location rule on the node attribute process-{name}")
             }
             Test::File(name, _) => format!("the node attribute file-{name} is added to its scores"),
         };

@@ -125,12 +125,12 @@ pub(super) fn notify(
                 .find(|(known, ..)| known.name == host.name);
             for (word, program) in &it.notify.commands {
                 if group.is_some_and(|(.., notify)| notify.commands.contains_key(word)) {
-                    draft.not_needed(&program.at, *word, "its group calls a program of its own");
+                    draft.not_needed(&program.at, *word, "its group has its own script");
                 } else {
                     draft.nothing(
                         &program.at,
                         *word,
-                        "write it for the group: its instances change together",
+                        "configure it on the group, whose instances change state together",
                     );
                 }
             }
@@ -198,8 +198,8 @@ pub(super) fn mail(
     for (at, address) in all {
         let has = |host: &Host| host.globals.mails.iter().any(|(_, known)| known == address);
         if !hosts.iter().all(has) {
-            let text =
-                "it gets the mail about all hosts, also about those whose files do not name it";
+            let text = "this recipient gets mail about all hosts, including those whose files do not \
+                 list it";
             draft.nothing(at, address.as_str(), text);
         }
         if !to.contains(address) {
@@ -217,7 +217,7 @@ pub(super) fn mail(
             draft.nothing(
                 at,
                 text.as_str(),
-                format!("one alert mails for all hosts, with {word}={first}"),
+                format!("one alert sends the mail for all hosts, with {word}={first}"),
             );
         }
     }

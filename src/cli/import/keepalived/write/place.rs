@@ -91,17 +91,19 @@ pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str
     for (host, it) in target.instances() {
         let Some(at) = &it.nopreempt else { continue };
         if it.is_master() {
-            let why = "keepalived clears it where the state is MASTER: the address goes back to the highest priority";
+            let why = "keepalived clears it if the state is MASTER: the address fails back to the host \
+                 with the highest priority";
             draft.not_needed(at, "nopreempt", why);
         } else if stays {
-            let new = "meta resource-stickiness=INFINITY: it stays where it is";
+            let new = "meta resource-stickiness=INFINITY: it does not fail back";
             draft.became(at, "nopreempt", new);
         } else if sides.iter().any(|side| {
             let own = sides.iter().find(|side| side.host == host.name);
             own.is_some_and(|own| side.priority < own.priority)
         }) {
             let text = format!(
-                "{}, whose priority is the highest, takes the address back, so the stickiness is 0, which counts on all hosts",
+                "{} has the highest priority and preempts, so the stickiness is 0, which applies \
+                 to all hosts",
                 best.first().map_or("", |side| side.host)
             );
             draft.nothing(at, "nopreempt", text);
@@ -118,7 +120,8 @@ pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str
         let Some((at, _)) = &it.delay_s else { continue };
         match waits_s(it) {
             Some(_) if stays => {
-                let why = "with nopreempt on the host of the highest priority nobody takes the address back";
+                let why = "the host with the highest priority has nopreempt, so the address never fails \
+                     back";
                 draft.not_needed(at, "preempt_delay", why);
             }
             Some(_) if is_mixed => {
@@ -130,7 +133,8 @@ pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str
             }
             Some(s) => {
                 let new = format!(
-                    "its priority counts when it has been back for {s} s: the node attribute {} says so",
+                    "the host's priority applies once it has been online for {s} s, as shown by \
+                     the node attribute {}",
                     settled_name(s)
                 );
                 draft.became(at, "preempt_delay", new);
@@ -139,11 +143,12 @@ pub(super) fn stickiness(target: &Target<'_>, draft: &mut Draft) -> &'static str
                 draft.not_needed(
                     at,
                     "preempt_delay",
-                    "with nopreempt it takes no address back",
+                    "with nopreempt, this host never preempts",
                 );
             }
             None => {
-                let why = "it counts only where the state is not MASTER: the address goes back at once, as with keepalived";
+                let why = "it applies only if the state is not MASTER: the address fails back \
+                     immediately, as with keepalived";
                 draft.not_needed(at, "preempt_delay", why);
             }
         }
@@ -170,11 +175,12 @@ pub(super) fn priorities(
     if best.len() > 1 {
         let text = match begins {
             Some(host) => format!(
-                "the priorities of {} are equal: {host}, whose state is MASTER, gets 1 more, and begins",
+                "the priorities of {} are equal: {host}, whose state is MASTER, gets 1 extra \
+                 point and starts with the address",
                 best.join(" and ")
             ),
             None => format!(
-                "the priorities of {} are equal: it may begin on any of them, and stays there",
+                "the priorities of {} are equal: it may start on any of them and stays there",
                 best.join(" and ")
             ),
         };
@@ -192,15 +198,15 @@ pub(super) fn priorities(
         };
         let what = format!("state {}", if *is_master { "MASTER" } else { "BACKUP" });
         if begins.is_some() && best.contains(&host.name.as_str()) {
-            let new = "who begins, as the priorities are equal: a score that is higher by 1";
+            let new = "a score higher by 1 for the initial master, since the priorities are equal";
             draft.became(at, what, new);
         } else if best.len() == 1 {
-            draft.not_needed(at, what, "the priorities decide who begins");
+            draft.not_needed(at, what, "the priorities determine the initial master");
         } else {
             draft.not_needed(
                 at,
                 what,
-                "the priorities are equal, and who begins is not decided",
+                "the priorities are equal, and the initial master is undefined",
             );
         }
     }
@@ -220,7 +226,7 @@ pub(super) fn priorities(
     // Ban the target from hosts whose file lacks this instance.
     for host in hosts {
         if !sides.iter().any(|side| side.host == host.name) {
-            let text = format!("never on {}, whose file does not have it", host.name);
+            let text = format!("never on {}, whose file does not define it", host.name);
             draft.became(target.at, target.name, text);
             locate(target.at, name, &host.name, "-inf", draft)?;
         }

@@ -54,7 +54,8 @@ fn one(
         .collect();
     if !without.is_empty() {
         let text = format!(
-            "it must be where its address may come: it is on {}, too, whose file does not have it",
+            "it must run wherever its address can, so it also runs on {}, whose file does not \
+             define it",
             without.join(", ")
         );
         draft.nothing(at, first.name.as_str(), text);
@@ -113,8 +114,8 @@ fn one(
         draft.nothing(
             at,
             first.name.as_str(),
-            "no vrrp_instance has its address: where another resource brings it, tie both together: crm configure colocation \
-             ID inf: ADDRESS CLONE",
+            "no vrrp_instance has its address; if another resource provides it, colocate the two: \
+             crm configure colocation ID inf: ADDRESS CLONE",
         );
     }
     Ok(clone)

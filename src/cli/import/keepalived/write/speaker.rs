@@ -45,7 +45,8 @@ pub(super) fn resources(
         }
         for (ip, sides) in vip::each(router) {
             if !written.insert(ip) {
-                let text = "another instance has this address already, and no two speakers may have it at once";
+                let text = "another instance already has this address, and two speakers must not hold it \
+                     at the same time";
                 draft.nothing(&sides[0].2.at, ip.to_string(), text);
             }
         }
@@ -109,7 +110,7 @@ fn tells(
         let group = sides.find(|(known, ..)| known.name == host.name);
         if let Some((_, _, notify)) = group.filter(|(.., it)| is_last && !it.commands.is_empty()) {
             for (word, program) in &it.notify.commands {
-                let text = "its speaker calls the programs of the group: let these do it, too";
+                let text = "its speaker calls only the group's scripts: call this one from them";
                 draft.nothing(&program.at, *word, text);
             }
             return alert::by_speaker(host, notify, target.kind, target.name);
@@ -163,8 +164,9 @@ fn agree(router: &Router<'_>, draft: &mut Draft) {
         }
         if !differ.is_empty() {
             let text = format!(
-                "{} and {} say different things, so neither would hear the other, and both have the addresses: make them \
-                 the same before one of them changes sides",
+                "{} and {} have different settings, so each would ignore the other's adverts and \
+                 they would both have the addresses: make the settings match before migrating \
+                 either host",
                 first_host.name, host.name
             );
             draft.nothing(&it.at, differ.join(", "), text);
@@ -242,19 +244,19 @@ fn left_out(host: &Host, it: &Instance, draft: &mut Draft) {
         (
             it.nic.is_none(),
             "interface",
-            "name the interface on which the others are: interface eth0",
+            "specify the interface that reaches the other routers: interface eth0",
         ),
         (
             it.router_id.is_none(),
             "virtual_router_id",
-            "name the number that the others have: virtual_router_id 51",
+            "specify the id that the other routers use: virtual_router_id 51",
         ),
     ] {
         if is_missing {
             draft.nothing(
                 &it.at,
                 what,
-                format!("a speaker needs it, and will not start: {where_it_is}"),
+                format!("the VRRP speaker cannot start without it: {where_it_is}"),
             );
         }
     }
@@ -266,12 +268,14 @@ fn left_out(host: &Host, it: &Instance, draft: &mut Draft) {
             (address.preferred_lft.is_some(), "preferred_lft"),
         ];
         for (_, word) in more.iter().filter(|(has, _)| *has) {
-            let text = "a speaker sets the address without it; it counts when you import again without --mixed";
+            let text = "the VRRP speaker sets the address without it; it takes effect when you import \
+                 again without --mixed";
             draft.nothing(&address.at, *word, text);
         }
     }
     if let Some(namespace) = &host.globals.namespace {
-        let text = "a speaker is in the network of the daemon: let keepalived go first, and import without --mixed";
+        let text = "the VRRP speaker runs in the daemon's network namespace: stop keepalived first, then \
+             import without --mixed";
         draft.nothing(&it.at, format!("net_namespace {namespace}"), text);
     }
 }
@@ -293,18 +297,19 @@ fn weighted(
         let is_number = matches!(track.test, Test::File(..));
         if is_number || tests.len() == WEIGHTED {
             let text = match is_number {
-                true => {
-                    "a number moves the speaker among our own nodes, and is not in its priority"
-                        .to_owned()
-                }
+                true => "a tracked file moves the VRRP speaker between cluster nodes but does not \
+                     affect its priority"
+                    .to_owned(),
                 false => {
-                    format!("only {WEIGHTED} weights are in the priority: give others the weight 0")
+                    format!(
+                        "only {WEIGHTED} weights affect the priority: set the others to weight 0"
+                    )
                 }
             };
             draft.nothing(
                 &track.at,
                 track.test.name(),
-                format!("{text}; machines that run keepalived don't see it"),
+                format!("{text}; hosts that run keepalived do not see it"),
             );
             continue;
         }
@@ -355,7 +360,8 @@ pub(super) fn promise(at: &Place, draft: &mut Draft) {
     draft.nothing(
         at,
         "--mixed",
-        "among the nodes of the cluster an address is never active twice; with a machine that runs keepalived that can't be \
-         promised, since VRRP has no proof that the other is dead. Import again without --mixed, and with --apply, as soon as the last one has joined",
+        "an address is never active on two cluster nodes, but this cannot be guaranteed with a \
+         host that runs keepalived, since VRRP cannot prove that a peer is down. Import again \
+         with --apply and without --mixed as soon as the last host has joined",
     );
 }

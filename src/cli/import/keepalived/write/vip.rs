@@ -29,7 +29,8 @@ pub(super) fn resources(
         for (ip, sides) in each(router) {
             let at = &sides[0].2.at;
             if !written.insert(ip) {
-                let text = "another instance has this address already, and no two hosts may have it at once";
+                let text = "another instance already has this address, and two hosts must not hold it at \
+                     the same time";
                 draft.nothing(at, ip.to_string(), text);
                 continue;
             }
@@ -53,7 +54,7 @@ pub(super) fn resources(
     }
     if parts.is_empty() {
         let text = format!(
-            "{name}, a resource that runs nothing: it has no address, and its place alone is what counts"
+            "{name}, a dummy resource: the instance has no address, so only its placement matters"
         );
         draft.became(target.at, target.name, text);
         let body = "ocf:systole:Dummy op monitor interval=10s timeout=20s".to_owned();
@@ -99,7 +100,8 @@ fn missing(router: &Router<'_>, sides: &Sides<'_>, draft: &mut Draft) {
     let without: Vec<&str> = without.filter(|name| !has(name)).collect();
     if !without.is_empty() {
         let text = format!(
-            "what belongs together moves together: it comes to {}, too, whose file does not have it",
+            "an instance's addresses move together, so it can also run on {}, whose file does not \
+             define it",
             without.join(", ")
         );
         let address = sides[0].2;
