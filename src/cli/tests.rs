@@ -1,4 +1,4 @@
-//! The shell on CIB files, text in and text out.
+//! Tests of the crm shell on CIB files.
 
 use crate::{
     cib::Cib,
@@ -13,12 +13,12 @@ mod explain;
 mod habits;
 mod words;
 
-/// Run lines one after the other on an empty CIB; output, errors and exit codes that are not 0.
+/// Runs commands in order on an empty CIB. Returns their output, errors and non-zero exit codes.
 fn session(lines: &[&str]) -> String {
     session_on(&write::pretty(Cib::empty().root()), lines)
 }
 
-/// The same on this one.
+/// Like `session`, but on the given CIB.
 fn session_on(cib: &str, lines: &[&str]) -> String {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let file = folder.path().join("cib.xml");
@@ -96,7 +96,7 @@ fn passwords_are_hidden_and_a_mask_stands_for_what_is_there() {
 }
 
 #[test]
-fn a_wrong_word_in_a_file_of_commands_is_shown() {
+fn batch_file_error_shows_the_invalid_word() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let (file, commands) = (folder.path().join("cib.xml"), folder.path().join("b.crm"));
     std::fs::write(&file, write::pretty(Cib::empty().root())).expect("a file is written");

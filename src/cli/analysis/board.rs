@@ -1,4 +1,4 @@
-//! Each resource and each node in a few words, as a board shows them: what people think of as one thing is one row.
+//! Dashboard summary: one row per node and per top-level resource.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,111 +22,111 @@ use crate::{
     terms::Role,
 };
 
-/// How something fares.
+/// Health of a resource or node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Mood {
-    /// Somebody has to look at it now.
+    /// Needs immediate attention.
     Bad,
-    /// Something about it is not as it should be.
+    /// Degraded.
     Warn,
-    /// Nobody here can know it.
+    /// Unknown to this node.
     Unsure,
-    /// All is well.
+    /// Healthy.
     Ok,
-    /// It is not at work, and that is meant to be so.
+    /// Intentionally out of service.
     Meant,
 }
 
-/// What a resource does.
+/// State of a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum State {
-    /// Nobody here can know it.
+    /// Unknown to this node.
     Unknown,
-    /// It runs, but is not configured any more.
+    /// Running, but no longer configured.
     Removed,
-    /// It is not there yet.
+    /// Starting.
     Starts,
-    /// It does not run.
+    /// Not running.
     Down,
-    /// This primitive in it does not run.
+    /// The named member primitive is not running.
     PartDown(String),
-    /// It runs, after a failure.
+    /// Running, with a recorded failure.
     Failed,
-    /// It runs.
+    /// Running.
     Runs,
-    /// The cluster does not manage it, and it runs.
+    /// Unmanaged and running.
     RunsAlone,
-    /// The same, and it does not run.
+    /// Unmanaged and not running.
     LeftAlone,
-    /// Somebody told it to stop.
+    /// Stopped by the operator.
     Told,
-    /// It lacks a ticket.
+    /// Waiting for a ticket.
     Waits,
 }
 
-/// Its agent, or of what it is made.
+/// Type of a resource: its agent, or the kind of collective.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Make {
-    /// An agent, by class, provider and type.
+    /// A primitive, with its agent's class, provider and type.
     Agent(String),
-    /// So many members.
+    /// A group, with its member count.
     Group(usize),
-    /// Instances of an agent.
+    /// A clone of the given agent.
     Clone(String),
-    /// The same, some of which are promoted.
+    /// A promotable clone of the given agent.
     Promotable(String),
-    /// Containers.
+    /// A bundle.
     Bundle,
 }
 
-/// What a resource does on a node.
+/// Role of a resource on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// The same as everywhere.
+    /// The resource is not promotable.
     Same,
-    /// It is promoted.
+    /// Promoted.
     Leads,
-    /// It is not, and others are.
+    /// Unpromoted.
     Follows,
 }
 
-/// What a node does.
+/// State of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// Gone, without a proof that it is off.
+    /// Offline and not proven to be down.
     Lost,
-    /// Only fencing cures it.
+    /// Online, but must be fenced.
     Unclean,
-    /// Gone.
+    /// Offline.
     Gone,
-    /// On its way in.
+    /// Joining.
     Joins,
-    /// Emptied by a failure.
+    /// In standby because of a failure.
     Failed,
-    /// On its way out.
+    /// Shutting down.
     Leaves,
-    /// Emptied by somebody.
+    /// Put in standby by the operator.
     Standby,
-    /// Nobody looks after what runs there.
+    /// In maintenance mode.
     Maintenance,
-    /// All is well.
+    /// Online.
     There,
 }
 
-/// A resource with everything in it.
+/// A resource, including its members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Row {
     pub(crate) id: String,
     pub(crate) kind: Make,
     pub(crate) mood: Mood,
     pub(crate) state: State,
-    /// The nodes, and what it does there.
+    /// Nodes on which the resource is active, with its role on each.
     pub(crate) on: Vec<(String, Part)>,
     /// Members of a group.
     pub(crate) members: Vec<Row>,
-    /// Ids of the primitives in it, as they are configured.
+    /// Configured ids of the primitives it contains.
     pub(crate) parts: BTreeSet<String>,
-    /// It is there to fence nodes, and serves nobody else.
+    /// Whether it consists only of fence devices.
     pub(crate) fences: bool,
 }
 
@@ -136,33 +136,33 @@ pub(crate) struct Machine {
     pub(crate) name: String,
     pub(crate) mood: Mood,
     pub(crate) state: Place,
-    /// So many primitives run there.
+    /// Number of primitives running on the node.
     pub(crate) runs: usize,
-    /// What makes sure that it is off before others take over; nothing of nodes that are no members.
+    /// How the node is fenced before its resources are recovered; `None` for non-members.
     pub(crate) protection: Option<Protection>,
-    /// Secrets are masked.
+    /// Node attributes, with secrets masked.
     pub(crate) attributes: Vec<(String, String)>,
 }
 
-/// All of it.
+/// The complete dashboard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Board {
     pub(crate) resources: Vec<Row>,
     pub(crate) nodes: Vec<Machine>,
     pub(crate) troubles: Vec<Trouble>,
-    /// So many of those who vote are there, of so many.
+    /// Number of voters present, and the total number of voters.
     pub(crate) votes: (usize, usize),
 }
 
 impl Board {
-    /// As this node sees it.
+    /// Builds the dashboard from this node's view of the cluster.
     pub(crate) fn of(cib: &Cib, cluster: Option<&ClusterStatus>) -> Self {
         let facts = facts_of(cib);
         let (services, _) = services(cib, &facts);
         let top = facts.top.iter();
         let mut resources: Vec<Row> = top.map(|top| row(&facts, *top, &services)).collect();
         if cluster.is_some_and(|cluster| !cluster.quorate) {
-            // To a node that is cut off, what others do is only what it heard last.
+            // Without quorum, this node's view of the other nodes may be stale.
             for row in &mut resources {
                 forget(row);
             }
@@ -177,7 +177,7 @@ impl Board {
         }
     }
 
-    /// The resource of this id, also one in a group.
+    /// Returns the row of the resource with this id, including group members.
     pub(crate) fn row(&self, id: &str) -> Option<&Row> {
         let all = self.resources.iter();
         let mut all = all.flat_map(|row| std::iter::once(row).chain(&row.members));
@@ -236,7 +236,7 @@ fn row(facts: &Facts, rsc: RscIdx, services: &BTreeMap<String, Service>) -> Row 
     }
 }
 
-/// The worst part speaks for the whole.
+/// Returns the health and state of a resource, which are those of its worst member.
 fn fares(
     facts: &Facts,
     rsc: RscIdx,
@@ -285,7 +285,7 @@ fn fares(
     (Mood::Meant, state)
 }
 
-/// Where it serves, each node once.
+/// Returns the nodes on which the resource is active, without duplicates.
 fn places(facts: &Facts, rsc: RscIdx, leaves: &[RscIdx]) -> Vec<(String, Part)> {
     let promotable = facts.rscs[facts.top_of(rsc)].flags.promotable;
     let mut found: Vec<(String, Part)> = Vec::new();

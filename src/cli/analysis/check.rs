@@ -1,5 +1,5 @@
-//! What can be known to be wrong before anything is written: agents that do not exist, parameters that are missing or
-//! unknown to the agent, nodes that nobody has heard of, options with unreadable values.
+//! Validation before a write: unknown agents, missing or unknown agent parameters, unknown nodes
+//! and invalid option values.
 
 mod spelling;
 
@@ -21,9 +21,9 @@ use crate::{
 
 pub(crate) use spelling::misspelt;
 
-/// Check what differs between two CIBs.
+/// Validates the elements that differ between two CIBs.
 pub(crate) fn changes(old: &Element, new: &Element) -> Vec<Finding> {
-    // Thousands of elements are looked up, so each is found at once.
+    // Index by id, because thousands of elements are looked up.
     let mut known: BTreeMap<&str, &Element> = BTreeMap::new();
     for element in old.descendants() {
         if let Some(id) = element.id() {
@@ -40,7 +40,8 @@ pub(crate) fn changes(old: &Element, new: &Element) -> Vec<Finding> {
     findings
 }
 
-/// Check everything, and hear the policy's warnings too. Lines are told where somebody has seen the text.
+/// Validates the whole CIB and includes the policy engine's warnings. Set `lines` to report line
+/// numbers when the user has seen the XML text.
 pub(crate) fn all(root: &Element, lines: bool) -> Vec<Finding> {
     let mut findings = schema(root, None, lines);
     findings.extend(unreadable(root, None, lines));
@@ -55,8 +56,8 @@ pub(crate) fn all(root: &Element, lines: bool) -> Vec<Finding> {
     findings
 }
 
-/// What the schema and the policy have against a CIB, without asking anything on this machine. Each is an error or a
-/// warning, in the order in which they are found.
+/// Returns the schema violations and policy engine warnings for a CIB, in the order found, without
+/// querying local agents. The flag is true for errors.
 pub(crate) fn without_agents(root: &Element, lines: bool) -> Vec<(bool, String)> {
     let mut found: Vec<(bool, String)> = Vec::new();
     let schema = schema(root, None, lines).into_iter();
@@ -87,13 +88,13 @@ pub(crate) fn without_agents(root: &Element, lines: bool) -> Vec<(bool, String)>
     found
 }
 
-/// Something that is wrong, or doubtful.
+/// A validation error or warning.
 pub(crate) struct Finding {
-    /// With which code it is refused; none for a warning.
+    /// Exit code with which the change is rejected; `None` for a warning.
     pub(crate) wrong: Option<CrmExit>,
-    /// What it is.
+    /// Description of the problem.
     pub(crate) text: String,
-    /// What to do instead.
+    /// Hint on how to fix it.
     pub(crate) cure: Option<String>,
 }
 
@@ -115,7 +116,7 @@ impl Finding {
     }
 }
 
-/// What the schema does not allow. What was wrong before is not held against a change.
+/// Returns schema violations, except those already present in `old`.
 fn schema(root: &Element, old: Option<&Element>, lines: bool) -> Vec<Finding> {
     let found = new_ones(cib::schema::check, root, old, lines);
     let refused = |violation: cib::Violation| Finding {
@@ -126,7 +127,7 @@ fn schema(root: &Element, old: Option<&Element>, lines: bool) -> Vec<Finding> {
     found.into_iter().map(refused).collect()
 }
 
-/// Values that the schema takes as text, and that nobody can read.
+/// Returns warnings for values that pass the schema as text but cannot be parsed.
 pub(crate) fn unreadable(root: &Element, old: Option<&Element>, lines: bool) -> Vec<Finding> {
     let found = new_ones(cib::schema::unreadable, root, old, lines);
     let told = |violation: cib::Violation| {
@@ -135,7 +136,7 @@ pub(crate) fn unreadable(root: &Element, old: Option<&Element>, lines: bool) -> 
     found.into_iter().map(told).collect()
 }
 
-/// What a look at a CIB finds, and did not find in the one before.
+/// Returns the violations that `look` finds in `root` but not in `old`.
 fn new_ones(
     look: fn(&Cib) -> Vec<cib::Violation>,
     root: &Element,
@@ -156,7 +157,7 @@ fn new_ones(
     found
 }
 
-/// Cluster options that nobody knows or that have an unreadable value.
+/// Reports cluster options that are unknown or have an invalid value.
 fn options(configuration: &Element, changed: &dyn Fn(&Element) -> bool, found: &mut Vec<Finding>) {
     let pairs = configuration
         .child("crm_config")
@@ -189,7 +190,8 @@ fn options(configuration: &Element, changed: &dyn Fn(&Element) -> bool, found: &
             None => {
                 let names = config::options::OPTIONS.iter().map(|option| option.name);
                 let meant = meant(name, names);
-                // Agents keep their state in sets of their own, and Pacemaker writes this one to have a look at everything.
+                // Agents store state in their own property sets, and Pacemaker writes
+                // `last-lrm-refresh` to trigger a new scheduler run.
                 let own = set.id().is_some_and(|id| id != "cib-bootstrap-options");
                 if name == "last-lrm-refresh" || (own && meant.is_none()) {
                     continue;
@@ -212,7 +214,7 @@ fn find(root: &Element, changed: &dyn Fn(&Element) -> bool, agents: &mut Agents)
     };
     options(configuration, changed, &mut found);
     let resources = configuration.child("resources");
-    // A large file has many of each: what is looked up for every one of them is gathered once.
+    // Build the lookup tables once, because a large file has many primitives.
     let templates = resources.into_iter().flat_map(Element::children);
     let templates: BTreeMap<&str, &Element> = templates
         .filter(|child| child.is("template"))
@@ -280,7 +282,7 @@ fn find(root: &Element, changed: &dyn Fn(&Element) -> bool, agents: &mut Agents)
     found
 }
 
-/// What may be a typing error, and may come true later.
+/// Warns about references that may be typos or may become valid later.
 fn doubtful(
     root: &Element,
     configuration: &Element,
@@ -294,7 +296,7 @@ fn doubtful(
     };
     let resources = configuration.child("resources");
     let remotes = remotes(resources);
-    // A configuration in a file has no cluster yet.
+    // A configuration in a file has no node status yet.
     let members = root
         .child("status")
         .filter(|it| it.children().next().is_some());
@@ -321,7 +323,7 @@ fn doubtful(
             }
         }
     }
-    // A daemon lays these out when it starts.
+    // The daemon installs the built-in alert agents at startup.
     let own = place().own_agents.join("alert");
     let comes = |path: &Path| {
         let mut names = agents::ALERT.iter().map(|(name, _)| own.join(name));
@@ -338,7 +340,7 @@ fn doubtful(
     }
 }
 
-/// The names of remote nodes, which are resources.
+/// Returns the names of remote nodes, which are defined by resources.
 fn remotes(resources: Option<&Element>) -> BTreeSet<&str> {
     let all = resources.into_iter().flat_map(Element::descendants);
     all.filter_map(|element| match element.get("type") {
@@ -381,7 +383,7 @@ fn primitive(
     let (metadata, complete) = match agents.metadata(&agent) {
         Known::Yes(metadata, complete) => (metadata, complete),
         Known::Unasked => return,
-        // Agents of a bundle's containers are in their image.
+        // The agent of a bundled primitive is in the container image.
         Known::No(_) if contained.contains(id) => return,
         Known::No(reason) => {
             if let Some(instead) = plugins::instead(kind).filter(|_| agent.is_fencing()) {
@@ -450,7 +452,8 @@ fn primitive(
     }
 }
 
-/// Quotes that a word processor or a page made of plain ones are part of the value, and no agent understands them.
+/// Warns about typographic quotes pasted from a word processor or web page. They become part of the
+/// value, which agents do not expect.
 fn quotes(id: &str, sets: &[&Element], found: &mut Vec<Finding>) {
     let curly = |c: char| "“”„‟‘’‚«»".contains(c);
     for pair in sets.iter().flat_map(|set| set.children_named("nvpair")) {
@@ -465,7 +468,7 @@ fn quotes(id: &str, sets: &[&Element], found: &mut Vec<Finding>) {
     }
 }
 
-/// What an operation itself has; anything else in it is a parameter for the agent.
+/// Attributes of an operation; any other name is passed to the agent as a parameter.
 const OF_OPERATIONS: &[&str] = &[
     "interval",
     "timeout",
@@ -523,14 +526,14 @@ fn operations(element: &Element, found: &mut Vec<Finding>) {
 }
 
 enum Known {
-    /// With whether these are all of its parameters.
+    /// The metadata, and whether its parameter list is complete.
     Yes(Metadata, bool),
     No(String),
-    /// This class of agents does not tell, or it can't be asked here.
+    /// The agent class has no metadata, or it cannot be queried on this host.
     Unasked,
 }
 
-/// What agents say of themselves, each asked once.
+/// Cache of agent metadata.
 #[derive(Default)]
 struct Agents {
     asked: BTreeMap<String, Option<Metadata>>,
@@ -549,7 +552,8 @@ impl Agents {
         if let Err(reason) = file {
             return match builtin(agent) {
                 Some(known) => known,
-                // Without a single agent here, this machine is no node and can't tell; of our own we know all.
+                // A host without any agents is not a node, so a missing agent proves nothing.
+                // Built-in agents are all known.
                 None if agent.provider.as_deref() != Some("systole")
                     && !place.ocf_root.join("resource.d").exists() =>
                 {
@@ -600,7 +604,7 @@ impl Agents {
     }
 }
 
-/// Agents of ours, which the daemon has wherever it runs.
+/// Returns what is known about a built-in agent, which is available wherever the daemon runs.
 fn builtin(agent: &AgentName) -> Option<Known> {
     let ours = matches!(
         agent.provider.as_deref(),

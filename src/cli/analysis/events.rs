@@ -1,4 +1,5 @@
-//! What happened, from what the cluster records by itself: changes of the configuration, fencing, what agents did.
+//! Event timeline built from the cluster's own records: configuration changes, fencing and resource
+//! operations.
 
 use std::collections::BTreeMap;
 
@@ -16,44 +17,44 @@ use crate::{
     xml::Element,
 };
 
-/// Changes of the configuration that are asked for.
+/// Maximum number of configuration changes to request.
 const CHANGES: usize = 500;
 
-/// One thing that happened. The order of the fields is the order on the page.
+/// A timeline entry. Events are sorted by their fields in declaration order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Event {
-    /// Seconds since 1970.
+    /// Unix time in seconds.
     pub(crate) time_s: i64,
-    /// A change comes before the transition that follows from it, and that before what it did.
+    /// Sorts a change before the transition it causes, and a transition before its actions.
     pub(crate) kind: Kind,
-    /// Among what one node did in one second.
+    /// Sequence number that orders a node's events within one second.
     pub(crate) number: i64,
-    /// What happened.
+    /// Description of the event.
     pub(crate) text: String,
-    /// Nodes and resources that it was about.
+    /// Nodes and resources involved.
     pub(crate) about: Vec<String>,
-    /// Whether it did not go well.
+    /// Whether the event is a failure.
     pub(crate) failed: bool,
-    /// A look at what runs, which found what it should.
+    /// Whether the event is a monitor or probe with the expected result.
     pub(crate) routine: bool,
-    /// For how long an agent was at work, if that is known.
+    /// Execution time of the agent, if known.
     pub(crate) took_ms: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
-    /// Of the configuration.
+    /// A configuration change.
     Change,
-    /// A coordinator began to carry out what it decided.
+    /// The coordinator started a transition.
     Transition,
-    /// Of a node.
+    /// A fencing operation.
     Fencing,
-    /// Of an agent.
+    /// A resource operation.
     Operation,
 }
 
 impl Kind {
-    /// For people and programs.
+    /// Returns the name used in text and JSON output.
     pub(crate) fn word(self) -> &'static str {
         match self {
             Kind::Change => "change",
@@ -64,7 +65,8 @@ impl Kind {
     }
 }
 
-/// All of it, the newest last; without what a coordinator decided, which only its node keeps.
+/// Returns all events, oldest first. Excludes transitions, which are stored only on the
+/// coordinator's node.
 pub(crate) fn recorded(access: &mut dyn Access) -> Result<Vec<Event>, Failure> {
     let mut operations = Operations::new();
     done_by_agents(access.cib()?.root(), &mut operations);
@@ -74,7 +76,7 @@ pub(crate) fn recorded(access: &mut dyn Access) -> Result<Vec<Event>, Failure> {
     Ok(events)
 }
 
-/// What only a running cluster remembers.
+/// Returns the events that only a running cluster records: configuration changes and fencing.
 pub(crate) fn remembered(access: &mut dyn Access) -> Result<Vec<Event>, Failure> {
     let changes = entries(access, AdminRequest::Log { last: CHANGES })?;
     let status = cluster_status(access)?;
@@ -83,10 +85,11 @@ pub(crate) fn remembered(access: &mut dyn Access) -> Result<Vec<Event>, Failure>
     Ok(changes.iter().map(change).chain(fenced).collect())
 }
 
-/// By node, time and number: the same one is recorded as the last one and as the last failure.
+/// Operations keyed by node, time and call id. The key removes duplicates, since an operation can
+/// be recorded both as the last one and as the last failure.
 pub(crate) type Operations = BTreeMap<(String, i64, i64), Event>;
 
-/// Of each node and resource, what status still knows.
+/// Collects the operations of all nodes and resources from the status section.
 pub(crate) fn done_by_agents(root: &Element, into: &mut Operations) {
     let states = root
         .descend(&["status"])
@@ -107,7 +110,8 @@ pub(crate) fn done_by_agents(root: &Element, into: &mut Operations) {
     }
 }
 
-/// What an agent did; nothing of what is under way, or what a probe did not find.
+/// Converts an operation history entry to an event. Skips pending operations and probes that found
+/// nothing running.
 pub(crate) fn done(node: &str, rsc: &str, op: &Element) -> Option<Event> {
     let number = |name: &str| op.get(name)?.parse::<i64>().ok();
     let time_s = number("last-rc-change").filter(|time_s| *time_s > 0)?;
@@ -139,7 +143,7 @@ pub(crate) fn done(node: &str, rsc: &str, op: &Element) -> Option<Event> {
         text.push_str(&format!(", {ms} ms"));
     }
     let mut about = vec![node.to_owned(), rsc.to_owned()];
-    // An instance of a clone is also known without its number.
+    // A clone instance also matches its id without the instance number.
     about.extend(rsc.split_once(':').map(|(id, _)| id.to_owned()));
     Some(Event {
         time_s,
@@ -153,7 +157,7 @@ pub(crate) fn done(node: &str, rsc: &str, op: &Element) -> Option<Event> {
     })
 }
 
-/// Another result than the one that was wanted.
+/// Whether the result differs from the expected one.
 fn failed(op: &Element, rc: i32, status: Option<ExecStatus>) -> bool {
     let key = op.get("transition-key").map(str::parse::<TransitionKey>);
     let wanted = key.and_then(Result::ok).map_or(0, |key| key.target_rc);
@@ -175,7 +179,7 @@ fn change(entry: &HistoryEntry) -> Event {
     }
 }
 
-/// One that has ended.
+/// Converts a completed fencing operation to an event.
 fn fenced(record: &Record) -> Option<Event> {
     let action = match record.action {
         Action::On => "unfencing",

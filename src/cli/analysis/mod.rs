@@ -1,7 +1,8 @@
-//! What follows from the state of a cluster: what is wrong with it, why it is so, what will happen.
-//! Enters: a CIB, and what the daemon and the nodes say beside it.
-//! Leaves: findings, reasons and forecasts as data, with their texts.
-//! May touch: agents on this machine, which are asked for their parameters; nothing else.
+//! Analysis of cluster state: problems, explanations and forecasts.
+//!
+//! Inputs: a CIB, and status reports from the daemon and the nodes.
+//! Outputs: findings, explanations and forecasts as data, with their text.
+//! Side effects: runs local agents to read their metadata.
 
 pub(crate) mod board;
 pub(crate) mod check;

@@ -1,4 +1,4 @@
-//! Which services are meant to run, and whether they do: what an outage is measured by.
+//! Desired and actual state of each service, used to measure outages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,25 +10,26 @@ use crate::xml::Element;
 
 use super::trouble::told_to_stop;
 
-/// A primitive or a bundle, by the id that people gave it.
+/// State of a primitive or bundle, identified by its configured id.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Service {
-    /// Managed, not told to stop, and not waiting for a ticket that another site has.
+    /// Whether it should run: managed, not disabled, and not waiting for a ticket held by another
+    /// site.
     pub(crate) wanted: bool,
-    /// It does what it is there for on some node: of a promotable clone, one instance is promoted.
+    /// Whether it is in service on some node. A promotable clone needs a promoted instance.
     pub(crate) runs: bool,
-    /// On these nodes.
+    /// Nodes on which it is in service.
     pub(crate) on: Vec<String>,
 }
 
-/// All of them by their ids, and the nodes that are not there.
+/// Returns all services by id, and the offline nodes.
 pub(crate) fn services(cib: &Cib, facts: &Facts) -> (BTreeMap<String, Service>, BTreeSet<String>) {
     let waiting = without_ticket(cib, facts);
     let mut found: BTreeMap<String, Service> = BTreeMap::new();
     for top in facts.top.iter().copied() {
         let it = &facts.rscs[top];
         let parts = match &it.kind {
-            // What is in it, beside it and around it lives and dies with its containers.
+            // All components of a bundle depend on its containers.
             Kind::Bundle(bundle) => bundle.replicas.iter().map(|one| one.container).collect(),
             _ => facts.leaves(top),
         };
@@ -64,7 +65,8 @@ fn is_wanted(facts: &Facts, rsc: RscIdx, waiting: &BTreeSet<&str>) -> bool {
     facts.rscs[rsc].flags.managed && !told_to_stop(facts, rsc)
 }
 
-/// Where it serves. What runs on a node that is lost serves nobody, proven or not.
+/// Returns the nodes on which the resource is in service. Lost nodes are excluded, whether fenced
+/// or not.
 fn places(facts: &Facts, rsc: RscIdx) -> Vec<String> {
     let it = &facts.rscs[rsc];
     let top = &facts.rscs[facts.top_of(rsc)];
@@ -77,7 +79,7 @@ fn places(facts: &Facts, rsc: RscIdx) -> Vec<String> {
     there.map(|node| node.name.to_string()).collect()
 }
 
-/// Resources that wait for a ticket which this site does not have: another one runs them.
+/// Returns the resources that need a ticket this site does not hold; another site runs them.
 fn without_ticket<'c>(cib: &'c Cib, facts: &Facts) -> BTreeSet<&'c str> {
     let constraints = cib.root().descend(&["configuration", "constraints"]);
     let constraints = constraints.into_iter();
@@ -128,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_is_wanted_unless_somebody_said_otherwise() {
+    fn service_is_wanted_unless_stopped_unmanaged_or_without_ticket() {
         let op = |task: &str, rc: i32| {
             format!(
                 r#"<lrm_rsc_op id="d_last_0" operation_key="d_{task}_0" operation="{task}" call-id="3" rc-code="{rc}"

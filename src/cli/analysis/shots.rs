@@ -1,5 +1,5 @@
-//! Lost nodes that nobody could fence yet: how often it was tried, why it failed, and the way out. Until one of them is proven
-//! to be off, what it ran is started nowhere.
+//! Lost nodes that are not yet fenced: the number of attempts, the last error and the remedy. A
+//! lost node's resources are not recovered until it is proven to be off.
 
 use crate::{
     cli::show::Fencing,
@@ -11,19 +11,19 @@ use crate::{
     terms::DateTime,
 };
 
-/// One lost node.
+/// Fencing attempts for one lost node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Shots {
-    /// Its name.
+    /// Name of the node.
     pub(crate) node: String,
-    /// So many attempts failed since it was last proven to be off.
+    /// Number of failed attempts since the node was last fenced.
     pub(crate) failed: usize,
-    /// Why the last one failed, and when.
+    /// Error and time of the last failed attempt.
     pub(crate) last: Option<(String, i64)>,
 }
 
 impl Shots {
-    /// Of every node that has to be fenced and is not there.
+    /// Returns the attempts for every offline node that must be fenced.
     pub(crate) fn all(facts: &Facts, fencing: &Fencing) -> Vec<Self> {
         let nodes = facts.node_order.iter().copied();
         nodes
@@ -31,7 +31,7 @@ impl Shots {
             .collect()
     }
 
-    /// Of this one, if it is such a node.
+    /// Returns the attempts for this node, if it is offline and must be fenced.
     pub(crate) fn of(facts: &Facts, node: NodeIdx, fencing: &Fencing) -> Option<Self> {
         let it = &facts.nodes[node];
         if !it.unclean || it.online || facts.node_kind(node) != NodeKind::Cluster {
@@ -61,7 +61,7 @@ impl Shots {
         })
     }
 
-    /// How often it failed, and why; nothing before the first attempt has failed.
+    /// Describes the failed attempts; `None` if there are none.
     pub(crate) fn failures(&self) -> Option<String> {
         let (why, at_s) = self.last.as_ref()?;
         let times = match self.failed {
@@ -74,13 +74,13 @@ impl Shots {
         ))
     }
 
-    /// What a person can do who knows more than the cluster.
+    /// Returns the hint for confirming the fencing manually.
     pub(crate) fn way_out(&self) -> String {
         let node = &self.node;
         format!("If {node} is off for certain, say so: `crm node clearstate {node}`")
     }
 
-    /// Both, as sentences.
+    /// Returns the failures and the hint as sentences.
     pub(crate) fn told(&self) -> Option<String> {
         let failures = self.failures()?;
         let failures = failures.replacen("fencing it", &format!("Fencing {}", self.node), 1);
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_counted_since_the_node_was_last_proven_to_be_off() {
+    fn counts_failures_since_last_successful_fencing() {
         let text = r#"<cib validate-with="pacemaker-4.0"><configuration><crm_config/><nodes><node id="1" uname="a"/><node id="2" uname="b"/></nodes><resources/><constraints/></configuration><status>
             <node_state id="1" uname="a" in_ccm="9" crmd="9" join="member" expected="member"/>
             <node_state id="2" uname="b" in_ccm="0" crmd="0" join="down" expected="member"/></status></cib>"#;

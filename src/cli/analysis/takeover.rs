@@ -21,12 +21,12 @@ pub(crate) enum Wait {
     Budget(u64),
     /// Fencing begins then, or earlier if the device reports the node as off.
     Fencing(u64),
-    /// The node keeps the resource, so only a proof ends the wait.
+    /// The node keeps running the resource, so recovery waits for proof that the node is off.
     Confirmation,
 }
 
 impl Wait {
-    /// The time, without that of a fence device.
+    /// Returns the wait, excluding the time that a fence device takes.
     pub(crate) fn ms(self) -> Option<u64> {
         match self {
             Self::Watchdog(ms) | Self::Budget(ms) | Self::Fencing(ms) => Some(ms),
@@ -34,7 +34,7 @@ impl Wait {
         }
     }
 
-    /// What ends the wait, for programs.
+    /// Returns the machine-readable name of what ends the wait.
     pub(crate) fn kind(self) -> &'static str {
         match self {
             Self::Watchdog(_) => "watchdog",
@@ -44,7 +44,7 @@ impl Wait {
         }
     }
 
-    /// The same for people.
+    /// Describes the wait as text.
     pub(crate) fn text(self) -> String {
         match self {
             Self::Watchdog(ms) => format!("after {} (watchdog)", readable(ms)),
@@ -105,7 +105,7 @@ fn state_of<'a>(cib: &'a Cib, owner: Owner<'_>) -> Option<&'a Element> {
     cib.status()?.child_by_id("node_state", owner.node_id())
 }
 
-/// One line for each offline node that may still run resources, with the way out.
+/// Returns one line for each offline node that may still run resources, with the remedy.
 pub(crate) fn blocked(cib: &Cib) -> Vec<String> {
     let is_offline = |owner: &Owner<'_>| {
         state_of(cib, *owner).is_none_or(|state| match state.get("remote_node") {
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn owners_on_an_offline_node_are_listed_with_the_way_out() {
+    fn owners_on_an_offline_node_are_listed_with_remedy() {
         assert_eq!(blocked(&cib(ONLINE)), [""; 0]);
         let lines = blocked(&cib("in_ccm='false' crmd='offline' join='down'"));
         assert_eq!(lines.len(), 1);

@@ -1,5 +1,5 @@
-//! What is red in a status: each with the short reason, and the command that tells more. The whole story is for `crm
-//! explain`; this is the way there.
+//! The problem list of `crm status`. Each entry has a short reason and a command for details,
+//! usually `crm explain`.
 
 use super::{
     explain::{self, Asked},
@@ -19,20 +19,20 @@ use crate::{
     terms::{ExecStatus, OcfExit, OpKey, Role, Verb},
 };
 
-/// One red item.
+/// One problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Trouble {
-    /// What is meant: `node n1`, `resource db`, `cluster`.
+    /// The affected object: `node n1`, `resource db` or `cluster`.
     pub(crate) what: String,
-    /// Why it is red.
+    /// Description of the problem.
     pub(crate) why: String,
-    /// Whether that is a whole sentence, which names it.
+    /// Whether `why` is a full sentence that names the object.
     pub(crate) is_sentence: bool,
-    /// What to run to know more, or to mend it.
+    /// Command that shows details or fixes the problem.
     pub(crate) look: String,
 }
 
-/// Everything that is red, the cluster first, then nodes, then resources.
+/// Returns all problems: cluster first, then nodes, then resources.
 pub(crate) fn troubles(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Trouble> {
     let mut found = Vec::new();
     if let Some(cluster) = cluster
@@ -51,7 +51,7 @@ pub(crate) fn troubles(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>
         let shots = Shots::of(facts, node, &fencing);
         found.extend(of_node(facts, node, &protections, shots.as_ref()));
     }
-    // The policy is asked only where there is something to ask about.
+    // Run the policy engine only if a resource has a problem.
     let mut planned: Option<Asked> = None;
     let plan = || {
         let input = Input {
@@ -74,7 +74,7 @@ pub(crate) fn troubles(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>
     found
 }
 
-/// Whether a plan has a start of this primitive.
+/// Whether the transition starts this primitive.
 fn starts(outcome: &Outcome, xml_id: &str) -> bool {
     let mut actions = outcome.graph.actions();
     actions.any(|action| {
@@ -83,7 +83,8 @@ fn starts(outcome: &Outcome, xml_id: &str) -> bool {
     })
 }
 
-/// What the plan has for parts of a resource that are not as they should be, in the words of their explanation.
+/// Describes the planned outcome for the unhealthy parts of a resource, using the sentences of
+/// `crm explain`.
 fn of_plan(
     facts: &Facts,
     outcome: &Outcome,
@@ -113,7 +114,7 @@ fn of_plan(
     .collect()
 }
 
-/// The list for a page; nothing where all is well.
+/// Formats the problems as a status section; `None` if there are none.
 pub(crate) fn list(troubles: &[Trouble]) -> Option<Entry> {
     let line = |trouble: &Trouble| {
         let Trouble {
@@ -184,7 +185,8 @@ fn of_node(
     })
 }
 
-/// Primitives that people think of as one thing. Of instances that are all the same only those which run.
+/// Returns the primitives to check for a top-level resource. For clones and bundles these are the
+/// active instances, if any.
 fn shown(facts: &Facts, top: RscIdx) -> Vec<RscIdx> {
     let (leaves, alike): (Vec<RscIdx>, bool) = match &facts.rscs[top].kind {
         Kind::Bundle(bundle) => {
@@ -205,7 +207,7 @@ fn shown(facts: &Facts, top: RscIdx) -> Vec<RscIdx> {
     running
 }
 
-/// Whether it is not as it should be.
+/// Whether the resource is blocked, failed, multiply active or unexpectedly stopped.
 fn is_red(facts: &Facts, rsc: RscIdx) -> bool {
     let it = &facts.rscs[rsc];
     let is_clone = facts.rscs[facts.top_of(rsc)].clone_facts().is_some();
@@ -217,7 +219,7 @@ fn is_red(facts: &Facts, rsc: RscIdx) -> bool {
     !it.flags.removed && (it.flags.blocked || it.flags.failed || several || missing)
 }
 
-/// What is well and should not be there, or failed before: that is told as long as it still counts.
+/// Reports an otherwise healthy resource that is an orphan or has a failure not yet cleaned up.
 fn of_past(facts: &Facts, rsc: RscIdx) -> Option<Trouble> {
     let id = &facts.rscs[rsc].xml_id;
     let what = format!("resource {id}");
@@ -238,7 +240,8 @@ fn of_past(facts: &Facts, rsc: RscIdx) -> Option<Trouble> {
     })
 }
 
-/// By its own target-role, which a member has from its group; in a bundle also by that of anything around it.
+/// Whether the resource's `target-role`, which members inherit from their group, is `Stopped`. In a
+/// bundle, all ancestors are checked too.
 pub(super) fn told_to_stop(facts: &Facts, rsc: RscIdx) -> bool {
     if facts.bundle_of(rsc).is_none() {
         return facts.rscs[rsc].target_role == Some(Role::Stopped);
@@ -253,7 +256,7 @@ pub(super) fn told_to_stop(facts: &Facts, rsc: RscIdx) -> bool {
     false
 }
 
-/// The newest failure that status shows of it.
+/// Describes the resource's most recent failure shown in the status.
 fn last_failure(facts: &Facts, rsc: RscIdx) -> Option<String> {
     let of = |failed: &&FailedOp| failed.rsc == rsc && !is_probe_of_nothing(facts, failed);
     let failed = facts.failed_ops.iter().rev().find(of)?;

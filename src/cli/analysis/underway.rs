@@ -1,5 +1,5 @@
-//! What is being done now, and for how long it may still take: a new plan begins only when everything of the one before it has
-//! ended, so a start that hangs is what others wait for.
+//! Operations in progress and their remaining time. A new transition starts only after the previous
+//! one has finished, so a hung start delays other resources.
 
 use std::fmt;
 
@@ -8,23 +8,23 @@ use crate::{
     terms::{Verb, span},
 };
 
-/// An operation that is under way, as it is recorded.
+/// An operation recorded as pending.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct UnderWay {
-    /// The resource.
+    /// Id of the resource.
     pub(crate) rsc: String,
-    /// What is done with it.
+    /// The operation.
     pub(crate) task: Verb,
-    /// Where.
+    /// Name of the node.
     pub(crate) node: String,
-    /// For so many seconds, if that is known.
+    /// Elapsed seconds, if known.
     pub(crate) for_s: Option<i64>,
-    /// It is ended after so many milliseconds.
+    /// Timeout in milliseconds.
     pub(crate) at_most_ms: u64,
 }
 
 impl fmt::Display for UnderWay {
-    /// `the start of db on n3 (under way for 41s of at most 60s)`
+    /// `the start of db on n3 (in progress for 41s of at most 60s)`
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (rsc, task, node) = (&self.rsc, &self.task, &self.node);
         write!(f, "the {task} of {rsc} on {node} (under way")?;
@@ -36,7 +36,7 @@ impl fmt::Display for UnderWay {
     }
 }
 
-/// Whole seconds are enough for who waits.
+/// Formats a duration in whole seconds.
 fn readable(seconds: u64) -> String {
     match seconds {
         0 => "less than 1s".to_owned(),
@@ -44,7 +44,7 @@ fn readable(seconds: u64) -> String {
     }
 }
 
-/// What others wait for: of all that is under way with resources, what may take longest from now on.
+/// Returns the pending resource operation with the most time left until its timeout.
 pub(crate) fn awaited(facts: &Facts, now_s: i64) -> Option<UnderWay> {
     let of = |rsc: RscIdx| {
         let pending = facts.rscs[rsc].pending.as_ref()?;
@@ -86,7 +86,7 @@ mod tests {
     use crate::xml::Limits;
 
     #[test]
-    fn a_start_that_hangs_is_told_with_its_time() {
+    fn reports_hung_start_with_elapsed_time_and_timeout() {
         let text = "<cib validate-with='pacemaker-4.0' have-quorum='1' dc-uuid='1'><configuration><crm_config/>\
             <nodes><node id='1' uname='n1'/></nodes><resources>\
             <primitive id='db' class='ocf' provider='systole' type='Dummy'><operations>\

@@ -1,17 +1,18 @@
-//! Whether there is still a majority when some nodes are lost.
+//! Determines whether quorum survives the loss of some nodes.
 
 use crate::{policy::facts::Facts, rpc::ClusterStatus};
 
-/// Who votes, and who of them is there.
+/// The voters and their availability.
 pub(crate) struct Votes {
-    /// Voters, and whether they are there now.
+    /// Each voter's name and whether it is online.
     voters: Vec<(String, bool)>,
-    /// Of two, one may go on alone once it has fenced the other.
+    /// Whether fencing is available. One of two voters may continue alone after fencing the other.
     fencing: bool,
 }
 
 impl Votes {
-    /// Of a running cluster. A witness is in no CIB: whether it is there, the paths tell.
+    /// Reads the voters of a running cluster. A witness is not in the CIB, so its availability
+    /// comes from the network paths.
     pub(crate) fn of(cluster: Option<&ClusterStatus>, facts: &Facts) -> Votes {
         let there = |cluster: &ClusterStatus, member: &crate::raft::Member| {
             let node = facts.node_by_name(member.name.as_str());
@@ -31,13 +32,13 @@ impl Votes {
         }
     }
 
-    /// So many are there, of so many.
+    /// Returns the number of online voters and the total.
     pub(crate) fn there(&self) -> (usize, usize) {
         let there = self.voters.iter().filter(|(_, there)| *there);
         (there.count(), self.voters.len())
     }
 
-    /// Whether what is left without these nodes is a majority; unknown offline.
+    /// Whether the cluster has quorum without these nodes; `None` when working on a file.
     pub(crate) fn quorate(&self, lost: &[String]) -> Option<bool> {
         if self.voters.is_empty() {
             return None;
@@ -57,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_majority_of_the_voters_has_to_be_left() {
+    fn quorum_requires_majority_of_voters() {
         let votes = |voters: &[(&str, bool)], fencing| Votes {
             voters: voters
                 .iter()

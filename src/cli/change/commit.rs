@@ -1,5 +1,6 @@
-//! A change is made if it still leads to what was shown. Another configuration by now: it is refused. Only the status moved on:
-//! it is worked out again, and has to come to the same.
+//! Commits a change only if it still has the previewed effect. If the configuration has changed,
+//! the commit is rejected. If only the status has changed, the forecast is recomputed and must
+//! match.
 
 use crate::{
     cib::{Cib, Command, Op, Target, patch},
@@ -15,35 +16,36 @@ use super::{
     wanted::Change,
 };
 
-/// So often a change is tried again because the status moved on while nothing of what was shown did.
+/// Maximum number of attempts when status updates that do not affect the forecast race with the
+/// write.
 const TRIES: usize = 30;
 
-/// How a change is made.
+/// Options for a commit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Terms {
-    /// What was shown; without it, the change is made whatever it leads to.
+    /// The previewed plan. Without it, the change is committed regardless of its effect.
     pub(crate) shown: Option<Mark>,
-    /// Why, for the history of the configuration.
+    /// Comment for the configuration history.
     pub(crate) comment: Option<String>,
-    /// It is taken back after so many seconds unless it is confirmed.
+    /// Seconds after which the change is rolled back unless confirmed.
     pub(crate) confirm_within_s: Option<u64>,
 }
 
-/// What came of it.
+/// Result of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Committed {
     /// Whether anything was changed.
     pub(crate) changed: bool,
-    /// What is to be said about it.
+    /// Notes for the user.
     pub(crate) notes: Vec<String>,
 }
 
-/// Why a change was not made.
+/// Reason why a change was not committed.
 #[derive(Debug)]
 pub(crate) enum Refusal {
-    /// It is wrong, not allowed, or made for another configuration.
+    /// The change is invalid, not permitted, or based on another configuration.
     Failed(Failure),
-    /// It would lead to something else than what was shown: to this.
+    /// The change now has a different effect than previewed; holds the new plan.
     Otherwise(Box<Plan>),
 }
 
@@ -53,10 +55,10 @@ impl From<Failure> for Refusal {
     }
 }
 
-/// Make a change, under the terms that somebody has for it.
+/// Commits a change with the given options.
 ///
 /// # Errors
-/// Says why nothing was changed.
+/// Returns the reason why nothing was changed.
 pub(crate) fn commit(
     access: &mut dyn Access,
     change: &Change,
@@ -99,7 +101,8 @@ pub(crate) fn commit(
     })
 }
 
-/// What the daemon does, at once. Between the last look and that, the status may move on.
+/// Has the daemon perform an action immediately. The status may still change between the last check
+/// and the action.
 fn deed(
     access: &mut dyn Access,
     change: &Change,
@@ -132,19 +135,19 @@ fn deed(
     })
 }
 
-/// What came of a try to write what was shown.
+/// Result of an attempt to write a previewed change.
 #[derive(Debug)]
 pub(crate) enum Tried {
-    /// It is written.
+    /// The change was written.
     Written,
-    /// It is not, for the cluster would do this now.
+    /// The change was not written, because its effect is now this forecast.
     Otherwise(Box<Forecast>),
 }
 
-/// Write the new configuration, if that leads to what was shown (`digest`).
+/// Writes the new configuration if its forecast still matches the previewed `digest`.
 ///
 /// # Errors
-/// Fails if there is another configuration by now, or if the CIB may not be written so.
+/// Fails if the configuration has changed in the meantime, or if the write is rejected.
 pub(crate) fn write_as_shown(
     access: &mut dyn Access,
     old: &Element,
@@ -164,7 +167,7 @@ pub(crate) fn write_as_shown(
         }
         match write(access, versioned(&old, &new), within_s) {
             Ok(()) => return Ok(Tried::Written),
-            // A status write came in between: it is looked at once more.
+            // A status update raced with the write; retry.
             Err(_) if access.cib()?.version() != now.version() => {}
             Err(failure) => return Err(failure),
         }
@@ -172,7 +175,8 @@ pub(crate) fn write_as_shown(
     Err(moved_on("the status changes too fast"))
 }
 
-/// As scripts have it: written at once, also when others changed something else meanwhile.
+/// Writes without a preview, as scripts expect, even if unrelated parts have changed in the
+/// meantime.
 pub(crate) fn write_unseen(
     access: &mut dyn Access,
     old: &Element,
@@ -200,13 +204,13 @@ fn write(
     }
 }
 
-/// Nothing was changed, because of this.
+/// Returns the error for a commit that was rejected as outdated.
 pub(crate) fn moved_on(why: &str) -> Failure {
     Failure::new(CrmExit::OLD, format!("nothing was changed: {why}"))
         .cure("look at it again, and commit it again")
 }
 
-/// Whether what was shown is still about the configuration in force.
+/// Checks that the preview was made for the current configuration.
 fn still_for(shown: &str, now: &Cib) -> Result<(), Failure> {
     let now = version_of(now);
     if shown == now {
@@ -217,7 +221,7 @@ fn still_for(shown: &str, now: &Cib) -> Result<(), Failure> {
     )))
 }
 
-/// The newest CIB, and the same with the new configuration.
+/// Returns the latest CIB, and a copy of it with the new configuration.
 fn rebased(now: &Cib, new: &Element) -> (Element, Element) {
     let old = now.root().clone();
     let mut changed = old.clone();
@@ -227,7 +231,7 @@ fn rebased(now: &Cib, new: &Element) -> (Element, Element) {
     (old, changed)
 }
 
-/// The change for exactly this version.
+/// Builds a patch that applies only to the version of `old`.
 fn versioned(old: &Element, new: &Element) -> Command {
     let mut patch = patch::diff(old, new);
     if let Some(target) = &mut patch.target {
@@ -237,10 +241,10 @@ fn versioned(old: &Element, new: &Element) -> Command {
     Command::new(Op::Patch, Target::Whole, Some(patch.to_element()))
 }
 
-/// The change on trial stays, or is taken back.
+/// Confirms or rolls back the unconfirmed change.
 ///
 /// # Errors
-/// Fails if none is on trial.
+/// Fails if no change is awaiting confirmation.
 pub(crate) fn end_trial(access: &mut dyn Access, keep: bool, comment: &str) -> Result<(), Failure> {
     let comment = comment.to_owned();
     access

@@ -1,4 +1,4 @@
-//! A copy of the CIB on which a change is tried. What it comes to there is what it would come to in the cluster.
+//! A copy of the CIB for dry runs. A change has the same result on the copy as in the cluster.
 
 use crate::{
     cib::{self, Cib, Command},
@@ -9,7 +9,7 @@ use crate::{
     xml::Element,
 };
 
-/// In memory, and nobody else's.
+/// A private in-memory CIB.
 pub(super) struct Copy(pub(super) Cib);
 
 impl Access for Copy {

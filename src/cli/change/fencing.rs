@@ -1,4 +1,5 @@
-//! What a change has to do with fencing: a person's word in its place, and services that wait for a device.
+//! Fencing-related checks for changes: manual confirmation, and resources that wait for a fence
+//! device.
 
 use crate::{
     cib::{Cib, status::node_state::NodeState},
@@ -11,7 +12,7 @@ use crate::{
     xml::Element,
 };
 
-/// What somebody says who vouches for a node.
+/// Returns the warning shown before an operator confirms that a node is off.
 pub(crate) fn vouched(name: &str) -> String {
     format!(
         "You vouch that {name} is off: its power is cut, or it has been started anew. If it still runs, what is started \
@@ -19,12 +20,13 @@ pub(crate) fn vouched(name: &str) -> String {
     )
 }
 
-/// Whether two nodes go on without a witness. Then the CIB here may be older than what the other one did since.
+/// Whether the cluster is in two-node mode, without a witness. The local CIB may then be older than
+/// the peer's.
 pub(crate) fn is_two_nodes(status: Option<&ClusterStatus>) -> bool {
     status.is_some_and(|status| status.more["two_node"]["on"] == true)
 }
 
-/// Why nothing hangs on anybody's word about a node, if it is so.
+/// Returns why the node needs no manual confirmation, if so.
 pub(crate) fn is_on(
     cib: &Cib,
     facts: &Facts,
@@ -45,7 +47,7 @@ pub(crate) fn is_on(
     known_off.then(|| format!("{name} is known to be off: nothing hangs on anybody's word"))
 }
 
-/// Why nothing would cut the power of a node, if it is so.
+/// Returns why the node cannot be fenced, if so.
 pub(super) fn cannot_fence(cib: &Cib, name: &str) -> Option<String> {
     let facts = facts_of(cib);
     let why = match (facts.options.fencing_enabled, facts.fence_device_known) {
@@ -56,7 +58,7 @@ pub(super) fn cannot_fence(cib: &Cib, name: &str) -> Option<String> {
     Some(format!("{name} can't be fenced: {why}"))
 }
 
-/// What to say to somebody who has just configured something to run and would wait for it in vain.
+/// Returns a warning if newly added resources cannot start because no fence device is configured.
 pub(crate) fn waits_for_fencing(old: &Element, new: &Element) -> Option<&'static str> {
     let run = |root: &Element| {
         let all = root.descendants().filter(|it| it.tag() == "primitive");

@@ -1,8 +1,9 @@
-//! Changes with what they lead to: worked out on a copy, shown, and then made if they still lead to that. The crm shell, the page
-//! and the HTTP interface make them here.
-//! Enters: a cluster (`access`), and what somebody wants (`Change`).
-//! Leaves: a plan; changes of the CIB, and requests to the daemon.
-//! May touch: what `admin` may. It prints nothing and asks nobody.
+//! Previewed changes: a change is evaluated on a copy, shown, and committed only if its effect is
+//! still the same. Used by the crm shell, the web UI and the REST API.
+//!
+//! Inputs: a cluster (`access`) and the requested `Change`.
+//! Outputs: a plan; CIB writes and requests to the daemon.
+//! Side effects: those of `admin`. Does not print or prompt.
 
 mod commit;
 mod copy;

@@ -1,4 +1,5 @@
-//! What a change would lead to, for programs and for the page: the same that the crm shell shows before it asks.
+//! Preview of a change for the REST API and the web UI. The crm shell shows the same information
+//! before it prompts.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,72 +20,72 @@ use crate::{
 
 use super::{fencing::waits_for_fencing, wanted::Change, worked::Worked};
 
-/// What somebody saw, so that nothing else is done than that.
+/// Identifies a previewed plan, so that a commit has exactly the previewed effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Mark {
-    /// The configuration for which it was worked out: `ADMIN_EPOCH.EPOCH`.
+    /// Configuration version that the plan was computed for: `ADMIN_EPOCH.EPOCH`.
     pub(crate) version: String,
-    /// Of what is done and what there is to think about.
+    /// Digest of the planned actions and warnings.
     pub(crate) digest: String,
 }
 
-/// What a change would lead to.
+/// Predicted effect of a change.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Plan {
-    /// What to send back with the commit.
+    /// Values to send back with the commit.
     #[serde(flatten)]
     pub(crate) mark: Mark,
-    /// The line for a shell that does the same.
+    /// The equivalent shell command.
     pub(crate) command: String,
-    /// Lines of the configuration that differ, passwords masked; empty if none does.
+    /// Configuration diff with passwords masked; empty if the configuration is unchanged.
     pub(crate) diff: String,
-    /// What is to be said about it.
+    /// Notes about the change.
     pub(crate) notes: Vec<String>,
-    /// Objects of the configuration.
+    /// Changed configuration objects.
     pub(crate) changed: Vec<Object>,
-    /// What is done, in its order.
+    /// Planned actions, in order.
     pub(crate) summary: Vec<String>,
-    /// So many actions.
+    /// Number of actions.
     pub(crate) actions: usize,
-    /// What is not there for a time, or for good.
+    /// Services that will be stopped, temporarily or permanently.
     pub(crate) interrupted: Vec<Interrupted>,
-    /// What should be thought about first.
+    /// Warnings to review before committing.
     pub(crate) guard_rails: Vec<GuardRail>,
-    /// Nothing is left to do in the end.
+    /// Whether the cluster converges after the change.
     pub(crate) settles: bool,
-    /// So many actions are due without the change, too.
+    /// Number of actions that are due even without the change.
     pub(crate) due_anyway: usize,
 }
 
-/// A service that is away for a time, or for good.
+/// Temporary or permanent downtime of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Interrupted {
-    /// The primitive.
+    /// Id of the primitive resource.
     pub(crate) resource: String,
-    /// Only its promoted role.
+    /// Whether only the promoted role is interrupted.
     pub(crate) promoted_role: bool,
-    /// It does not come back.
+    /// Whether the service remains stopped.
     pub(crate) ends: bool,
-    /// For about so long, where it comes back.
+    /// Expected downtime in milliseconds, if the service is restored.
     pub(crate) expected_ms: Option<u64>,
-    /// Every step of it was done before, so that its time is known.
+    /// Whether every step has a recorded duration.
     pub(crate) all_times_known: bool,
-    /// So long if every step used up its timeout, where it comes back.
+    /// Downtime in milliseconds if every step takes its full timeout, if the service is restored.
     pub(crate) worst_ms: Option<u64>,
-    /// A node is fenced meanwhile, which takes its own time.
+    /// Whether a node is fenced during the downtime, which adds to it.
     pub(crate) fencing: bool,
 }
 
-/// Something to think about first.
+/// A warning to review before committing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct GuardRail {
-    /// A word for programs.
+    /// Machine-readable kind.
     pub(crate) kind: &'static str,
-    /// For people.
+    /// Human-readable description.
     pub(crate) text: String,
 }
 
@@ -112,7 +113,7 @@ impl From<&Rail> for GuardRail {
 }
 
 impl Plan {
-    /// Whether neither the configuration nor anything that runs is touched.
+    /// Whether the plan affects neither the configuration nor any resource.
     pub(crate) fn is_nothing(&self) -> bool {
         self.diff.is_empty() && self.actions == 0
     }
@@ -144,7 +145,7 @@ impl Plan {
     }
 }
 
-/// The part of the version that a change of the configuration counts up.
+/// Returns the part of the CIB version that configuration changes increment.
 pub(crate) fn version_of(cib: &Cib) -> String {
     let Version {
         admin_epoch, epoch, ..
@@ -152,10 +153,11 @@ pub(crate) fn version_of(cib: &Cib) -> String {
     format!("{admin_epoch}.{epoch}")
 }
 
-/// Work out what a change would lead to. Nothing is changed.
+/// Computes the effect of a change without applying it.
 ///
 /// # Errors
-/// Says what is wrong with the change, or why this user can't know what it leads to.
+/// Fails if the change is invalid, or if the user may not read enough of the CIB to compute its
+/// effect.
 pub(crate) fn plan(access: &mut dyn Access, change: &Change) -> Result<Plan, Failure> {
     let old = access.deciding()?;
     let worked = change.worked(access, old)?;
@@ -168,7 +170,7 @@ pub(super) fn foreseen(access: &mut dyn Access, worked: &Worked) -> Result<Forec
     foresee(worked.old.root(), &worked.steps, quorum)
 }
 
-/// Whether there is a majority; of a file nobody knows.
+/// Whether the cluster has quorum; `None` for a CIB file.
 pub(crate) fn quorum(access: &mut dyn Access) -> Result<Option<bool>, Failure> {
     match access.live() {
         true => Ok(Some(cluster_status(access)?.quorate)),
@@ -176,7 +178,7 @@ pub(crate) fn quorum(access: &mut dyn Access) -> Result<Option<bool>, Failure> {
     }
 }
 
-/// What the cluster would do if its CIB were each of these, one after the other.
+/// Forecasts the effect of applying `steps` in order.
 pub(crate) fn foresee(
     old: &Element,
     steps: &[Element],

@@ -1,4 +1,4 @@
-//! Changes of a small cluster in memory: what is shown is what is done.
+//! Tests on a small in-memory cluster that commits match their previews.
 
 use super::{copy::Copy, *};
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
     xml::{Element, Limits, parse},
 };
 
-/// Two nodes that run `vip` on one of them, and a fence device.
+/// Builds a two-node cluster with `vip` running on one node, and a fence device.
 fn cluster() -> Copy {
     let dummy =
         |id: &str| format!("<primitive id='{id}' class='ocf' provider='systole' type='Dummy'/>");
@@ -51,7 +51,7 @@ fn runs_on(cluster: &mut Copy, id: &str) -> Option<String> {
     crate::cli::admin::facts::running_on(&crate::cli::admin::facts::facts_of(&cib), id)
 }
 
-/// Somebody writes this attribute of the cluster, or of a node's state.
+/// Modifies the CIB as another client would.
 fn write(cluster: &mut Copy, work: impl FnOnce(&mut Element)) {
     let mut root = cluster.0.root().clone();
     work(&mut root);
@@ -67,7 +67,7 @@ fn failed(refusal: Refusal) -> Failure {
 }
 
 #[test]
-fn what_is_shown_is_done_and_nothing_before() {
+fn plan_changes_nothing_and_commit_applies_it() {
     let mut cluster = cluster();
     let before = cluster.0.clone();
     let change = to("vip", RscDeed::Stop);
@@ -96,7 +96,7 @@ fn what_is_shown_is_done_and_nothing_before() {
 }
 
 #[test]
-fn another_status_is_no_matter_unless_something_else_follows() {
+fn status_change_rejects_commit_only_if_plan_differs() {
     let mut cluster = cluster();
     let from = runs_on(&mut cluster, "vip").expect("it runs");
     let (there, id) = if from == "n1" {
@@ -154,7 +154,7 @@ fn another_status_is_no_matter_unless_something_else_follows() {
 }
 
 #[test]
-fn a_restart_comes_back_and_a_fenced_node_is_left() {
+fn plans_restart_fencing_and_manual_confirmation() {
     let mut cluster = cluster();
     let told = plan(&mut cluster, &to("vip", RscDeed::Restart)).expect("it can be foreseen");
     assert!(told.diff.is_empty() && told.changed.is_empty());
@@ -186,7 +186,7 @@ fn a_restart_comes_back_and_a_fenced_node_is_left() {
 }
 
 #[test]
-fn a_text_replaces_or_adds_and_its_errors_have_a_place() {
+fn text_updates_or_replaces_and_errors_have_a_location() {
     let text = |text: &str, how: How| Change::Text {
         text: text.to_owned(),
         language: None,
@@ -218,7 +218,7 @@ fn a_text_replaces_or_adds_and_its_errors_have_a_place() {
 }
 
 #[test]
-fn what_the_daemon_does_is_not_taken_back_by_itself() {
+fn daemon_actions_reject_confirmation_timeout() {
     let mut cluster = cluster();
     let terms = Terms {
         confirm_within_s: Some(300),
@@ -291,7 +291,7 @@ fn an_earlier_configuration_gets_the_current_agent_state() {
         let mut recalled = then.clone();
         synchronize(&mut recalled, now, &Default::default());
         assert_eq!(&recalled, now);
-        // Undoing an operator's own change of it.
+        // Undoing an operator's own change to agent state restores it.
         let mut recalled = then.clone();
         synchronize(&mut recalled, now, &changed(then, now));
         assert_eq!(&recalled, then);

@@ -1,5 +1,5 @@
-//! What somebody wants: the configuration as a text, an earlier one, something done to a resource or a node. Each has the line for
-//! a shell that does the same.
+//! Requested changes: a configuration text, a rollback, or an action on a resource or node. Each
+//! has an equivalent shell command.
 
 use crate::{
     cib::Cib,
@@ -18,126 +18,126 @@ use crate::{
     rpc::AdminRequest,
 };
 
-/// A change.
+/// A requested change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// The configuration becomes what a text says, or gets it in addition.
+    /// Replace or update the configuration from text.
     Text {
-        /// Statements of the crm shell, or XML.
+        /// crm shell statements or XML.
         text: String,
-        /// Which of them; without it, the first letter tells.
+        /// Format of the text; detected from the first character if `None`.
         language: Option<Language>,
-        /// What becomes of the rest.
+        /// Whether to replace or update.
         how: How,
     },
-    /// The configuration becomes what it was after a change.
+    /// Restore the configuration as it was after an earlier change.
     Rollback {
-        /// The number of that change.
+        /// Number of that change.
         number: u64,
     },
-    /// Something is done to a resource.
+    /// An action on a resource.
     Resource {
-        /// Which.
+        /// Id of the resource.
         id: String,
-        /// What.
+        /// The action.
         deed: RscDeed,
     },
-    /// Something is done to a node.
+    /// An action on a node.
     Node {
-        /// Which.
+        /// Name of the node.
         name: String,
-        /// What.
+        /// The action.
         deed: NodeDeed,
     },
 }
 
-/// What can be done to a resource.
+/// An action on a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RscDeed {
-    /// It is to run.
+    /// Start the resource.
     Start,
-    /// It is not to run.
+    /// Stop the resource.
     Stop,
-    /// It is stopped and started again.
+    /// Stop the resource and start it again.
     Restart,
-    /// It is to be promoted somewhere.
+    /// Promote an instance.
     Promote,
-    /// It is to be promoted nowhere.
+    /// Demote all instances.
     Demote,
-    /// Its failures are forgotten.
+    /// Clean up the resource's failures.
     Cleanup {
-        /// On this node alone.
+        /// Restrict the cleanup to this node.
         node: Option<String>,
     },
-    /// All that is known of it is forgotten and looked at anew.
+    /// Discard the resource's history and probe it again.
     Refresh {
-        /// On this node alone.
+        /// Restrict the refresh to this node.
         node: Option<String>,
     },
-    /// The cluster cares for it.
+    /// Let the cluster manage the resource.
     Manage,
-    /// The cluster starts and stops it no more, and goes on looking after it.
+    /// Keep monitoring the resource, but no longer start or stop it.
     Unmanage,
-    /// The cluster leaves it alone, or cares for it again.
+    /// Enable or disable maintenance for the resource.
     Maintenance {
-        /// It leaves it alone.
+        /// Whether to enable maintenance.
         on: bool,
     },
-    /// It goes to a node; without one, away from where it is.
+    /// Move the resource to a node or, without one, away from its current node.
     Move {
-        /// Where to.
+        /// Target node.
         node: Option<String>,
-        /// For how long.
+        /// Lifetime of the constraint.
         lasting: Lasting,
     },
-    /// It is not to run on a node; without one, not on the one that it is on.
+    /// Ban the resource from a node or, without one, from its current node.
     Ban {
-        /// Which node.
+        /// Node to ban it from.
         node: Option<String>,
-        /// For how long.
+        /// Lifetime of the constraint.
         lasting: Lasting,
     },
-    /// What `Move` and `Ban` asked for is over.
+    /// Remove the constraints created by `Move` and `Ban`.
     Clear {
-        /// About this node alone.
+        /// Remove only the constraints for this node.
         node: Option<String>,
     },
 }
 
-/// What can be done to a node.
+/// An action on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NodeDeed {
-    /// Nothing is to run there.
+    /// Put the node in standby.
     Standby {
-        /// Only until it is started anew.
+        /// Whether standby ends when the node restarts.
         until_reboot: bool,
     },
-    /// Something may run there again.
+    /// Take the node out of standby.
     Online,
-    /// The cluster leaves alone what runs there.
+    /// Put the node in maintenance.
     Maintenance,
-    /// The cluster cares for it again.
+    /// Take the node out of maintenance.
     Ready,
-    /// Its power is cut.
+    /// Fence the node.
     Fence,
-    /// A person vouches that it is off.
+    /// Confirm manually that the node is off.
     Confirm,
 }
 
-/// How long a wish holds.
+/// Lifetime of a move or ban.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Lasting {
-    /// As long as the cluster's option `move-lifetime` says.
+    /// The value of the cluster option `move-lifetime`.
     #[default]
     Usual,
-    /// Until it is taken back.
+    /// Until cleared.
     Forever,
-    /// For so many seconds.
+    /// A number of seconds.
     Seconds(u64),
 }
 
 impl Change {
-    /// The line for a shell that does the same. A text is in a file there.
+    /// Returns the equivalent shell command. A configuration text is represented as a file.
     pub(crate) fn line(&self) -> String {
         match self {
             Self::Text { how, .. } => match how {
@@ -150,7 +150,8 @@ impl Change {
         }
     }
 
-    /// Whether it takes more than another configuration: the daemon does the rest, and can't take that back.
+    /// Whether the change is more than a configuration write. The daemon performs such changes and
+    /// cannot roll them back.
     pub(crate) fn is_deed(&self) -> bool {
         match self {
             Self::Text { .. } | Self::Rollback { .. } => false,
@@ -194,7 +195,7 @@ impl RscDeed {
         }
     }
 
-    /// Do it to the cluster or to a copy. What is to be said about it is added to the notes.
+    /// Applies the action to the cluster or a copy, appending messages for the user to `notes`.
     pub(super) fn done(
         &self,
         access: &mut dyn Access,
@@ -293,7 +294,7 @@ impl NodeDeed {
         }
     }
 
-    /// Do it to the cluster or, but for fencing, to a copy.
+    /// Applies the action to the cluster or, except for fencing, to a copy.
     pub(super) fn done(self, access: &mut dyn Access, name: &str) -> Result<(), Failure> {
         known(access, name)?;
         match self {

@@ -1,4 +1,4 @@
-//! A change worked out on a copy, before anybody knows of it.
+//! Evaluates a change on a private copy of the CIB.
 
 use std::collections::BTreeSet;
 
@@ -31,28 +31,28 @@ use super::{
     wanted::{Change, NodeDeed, RscDeed},
 };
 
-/// What a text is called that came without a file.
+/// Name used in messages for a text that does not come from a file.
 const TEXT: &str = "the configuration";
 
-/// What it comes to.
+/// Result of evaluating a change.
 pub(super) struct Worked {
-    /// The CIB that it was worked out for.
+    /// The CIB that the change was evaluated against.
     pub(super) old: Cib,
-    /// The CIB with it; two, one after the other, where something is only for a while.
+    /// The changed CIB, or two successive CIBs if part of the change is temporary.
     pub(super) steps: Vec<Element>,
-    /// What is to be said about it.
+    /// Notes for the user.
     pub(super) notes: Vec<String>,
 }
 
 impl Worked {
-    /// The CIB in the end.
+    /// Returns the final CIB.
     pub(super) fn end(&self) -> &Element {
         self.steps.last().unwrap_or_else(|| self.old.root())
     }
 }
 
 impl Change {
-    /// Work it out for this CIB.
+    /// Evaluates the change against this CIB.
     pub(super) fn worked(&self, access: &mut dyn Access, old: Cib) -> Result<Worked, Failure> {
         let mut notes = Vec::new();
         let steps = match self {
@@ -97,7 +97,8 @@ impl Change {
                 node::known(&mut copy, name)?;
                 match deed {
                     NodeDeed::Fence => {
-                        // With this attribute the cluster decides to do by itself what it is asked for.
+                        // The `terminate` attribute makes the policy engine schedule the requested
+                        // fencing.
                         node::set_transient(&mut copy, name, "terminate", Some("true"))?;
                         notes.extend(cannot_fence(&old, name));
                         vec![copy.0.into_root()]
@@ -120,7 +121,7 @@ impl Change {
     }
 }
 
-/// The CIB when a person's word counts that this node is off.
+/// Returns the CIB after an operator has confirmed that this node is off.
 fn off(
     old: &Cib,
     name: &str,
@@ -142,10 +143,10 @@ fn off(
     Ok(draft.cib().clone())
 }
 
-/// The CIB with what a session came to, if nothing is wrong with it.
+/// Validates a session's changes and returns the resulting CIB.
 fn checked(session: &Session, notes: &mut Vec<String>) -> Result<Element, Failure> {
     let new = session.changed();
-    // `ms` makes what today's schema calls a promotable clone.
+    // `ms` creates a promotable clone in the current schema.
     let new = upgrade::todays_words(&new).unwrap_or(new);
     let findings = check::changes(session.base.root(), &new);
     let (wrong, odd): (Vec<Finding>, Vec<Finding>) =

@@ -1,4 +1,4 @@
-//! `crm cib`: the history of the configuration, as every node remembers it, and the way back.
+//! `crm cib`: the configuration history, which every node stores, and rollback.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ use crate::{
 
 use super::copies;
 
-/// Run one command of the level.
+/// Runs a `crm cib` subcommand.
 pub fn run(shell: &mut Shell, command: Cib) -> Result<(), Failure> {
     match command {
         Cib::Log { last, json } => log(shell, last, json),
@@ -68,7 +68,7 @@ pub fn run(shell: &mut Shell, command: Cib) -> Result<(), Failure> {
     }
 }
 
-/// Make it the configuration once more, with the nodes of today.
+/// Restores an earlier configuration, keeping the current nodes.
 pub(super) fn back_to(
     shell: &mut Shell,
     then: Element,
@@ -103,7 +103,7 @@ fn log(shell: &mut Shell, last: usize, as_values: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// For programs, without secrets.
+/// Formats a history entry as JSON, with secrets masked.
 pub(crate) fn as_json(entry: &HistoryEntry) -> Value {
     json!({
         "number": entry.number,
@@ -134,7 +134,7 @@ fn show(shell: &mut Shell, entry: &HistoryEntry, xml: bool, full: bool) -> Resul
     shell.say(&line(entry))?;
     let before = match entry.number {
         0 | 1 => None,
-        // It may be forgotten already.
+        // The previous entry may have been pruned.
         number => self::entry(&mut *shell.access, number - 1).ok(),
     };
     let both = before
@@ -156,7 +156,7 @@ fn pretty(patch: &str) -> String {
     }
 }
 
-/// XML for programs, without secrets as well; nothing if it can't be read.
+/// Returns compact XML with secrets masked; `None` if it cannot be parsed.
 fn masked(xml: &str) -> Option<String> {
     let element = parse(xml.as_bytes(), &Limits::STORED).ok()?;
     Some(write::compact(&Secrets::default().masked(&element)))
@@ -182,7 +182,7 @@ fn diff(shell: &mut Shell, from: u64, to: Option<u64>, xml: bool) -> Result<(), 
     as_patch(shell, old, new)
 }
 
-/// For programs.
+/// Prints the difference as an XML patch.
 pub(super) fn as_patch(shell: &mut Shell, old: Element, new: Element) -> Result<(), Failure> {
     let whole = |configuration: Element| Element::new("cib").with_child(configuration);
     let patch = cib::patch::diff(&whole(old), &whole(new)).without_versions();
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_is_shown_in_the_words_of_the_shell() {
+    fn diff_is_shown_in_crm_syntax() {
         let one = read(
             "<configuration><resources><primitive id='d' class='ocf' provider='systole' type='Dummy'/></resources></configuration>",
         );

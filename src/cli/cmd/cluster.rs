@@ -1,4 +1,4 @@
-//! `crm cluster`: who belongs to it, who leads, and what was changed by whom.
+//! `crm cluster`: membership, leadership and the change log.
 
 use crate::{
     cli::{
@@ -17,7 +17,7 @@ use crate::{
 
 use super::elsewhere;
 
-/// Run one command of the level.
+/// Runs a `crm cluster` subcommand.
 pub fn run(shell: &mut Shell, command: Cluster) -> Result<(), Failure> {
     match command {
         Cluster::Status { json } => status(shell, json),
@@ -157,7 +157,7 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
     shell.say(&out)
 }
 
-/// Take a node out: of the cluster, and with it of the CIB.
+/// Removes a node from the cluster and from the CIB.
 pub(crate) fn remove(shell: &mut Shell, node: &str, how: &Vouching) -> Result<(), Failure> {
     if shell.access.live() && !is_only_configured(shell, node)? {
         if !super::vouch::may_remove(shell, node, how)? {
@@ -183,7 +183,8 @@ pub(crate) fn remove(shell: &mut Shell, node: &str, how: &Vouching) -> Result<()
     })
 }
 
-/// Whether it is in the configuration alone: it never joined, or is no member any more.
+/// Whether the node exists only in the configuration, because it never joined or is no longer a
+/// member.
 fn is_only_configured(shell: &mut Shell, node: &str) -> Result<bool, Failure> {
     let members = cluster_status(&mut *shell.access)?.members;
     let root = shell.cib()?.into_root();

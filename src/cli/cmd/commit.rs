@@ -1,5 +1,6 @@
-//! Changes looked at before they are made. What will be done is worked out with the coordinator's own policy on the live
-//! status, shown, asked about where there is somebody to ask, and then written only if it is still that which was shown.
+//! Commit with preview. The effect is computed by the coordinator's policy engine from the live
+//! status and shown, an interactive user is prompted, and the change is written only if the effect
+//! is still the same.
 
 use crate::{
     cib::{Cib, patch, upgrade},
@@ -21,11 +22,11 @@ use crate::{
     xml::Element,
 };
 
-/// Commit what is pending in the session.
+/// Commits the session's pending changes.
 pub(crate) fn commit(shell: &mut Shell, how: &Committing, force: bool) -> Result<(), Failure> {
     let session = shell.session()?;
     let (old, new) = (session.base.root().clone(), session.changed());
-    // `ms` makes what today's schema calls a promotable clone.
+    // `ms` creates a promotable clone in the current schema.
     let new = upgrade::todays_words(&new).unwrap_or(new);
     let result = tell(shell, check::changes(&old, &new), force)
         .and_then(|()| looked_at(shell, &old, &new, how));
@@ -55,7 +56,7 @@ pub(crate) fn commit(shell: &mut Shell, how: &Committing, force: bool) -> Result
     }
 }
 
-/// Warnings are said, errors refuse (unless forced where that makes sense).
+/// Prints warnings and fails on errors, unless forced.
 pub(super) fn tell(shell: &mut Shell, findings: Vec<Finding>, force: bool) -> Result<(), Failure> {
     let mut first: Option<Failure> = None;
     for finding in findings {
@@ -78,7 +79,7 @@ pub(super) fn tell(shell: &mut Shell, findings: Vec<Finding>, force: bool) -> Re
     first.map_or(Ok(()), Err)
 }
 
-/// Show, ask, write; whether it was written.
+/// Previews, prompts and writes. Returns whether the change was written.
 fn looked_at(
     shell: &mut Shell,
     old: &Element,
@@ -99,7 +100,8 @@ fn looked_at(
         return write_unseen(shell, old, new, how);
     }
     match shell.access.deciding() {
-        // Who may change a part and sees no more of it has to be trusted with that part.
+        // A user whose ACLs hide part of the CIB gets no preview, but may still change the
+        // permitted part.
         Err(hidden) if asks && hidden.exit == CrmExit::INSUFFICIENT_PRIV && !how.safe => {
             shell.show(&format!(
                 "What will be done can't be foreseen: {}",
@@ -122,7 +124,8 @@ fn looked_at(
             let rail = |text| serde_json::json!({ "kind": "removes-safeguard", "text": text });
             rails.extend(removed.iter().map(rail));
         }
-        // With these two the same can be committed elsewhere, if it still is the same.
+        // With version and digest, another client can commit the change on condition that its
+        // effect is unchanged.
         told["version"] = version_of(&Cib::new(old.clone())).into();
         told["digest"] = seen.digest().into();
         shell.say(&format!("{told:#}"))?;
@@ -167,7 +170,8 @@ fn looked_at(
     Ok(true)
 }
 
-/// As scripts have it: written at once, also when others changed something else meanwhile.
+/// Writes without a preview, as scripts expect, even if unrelated parts have changed in the
+/// meantime.
 fn write_unseen(
     shell: &mut Shell,
     old: &Element,
@@ -179,7 +183,7 @@ fn write_unseen(
     Ok(written)
 }
 
-/// Say how long it is on trial, if it is.
+/// Prints the confirmation deadline, if there is one.
 fn on_trial(shell: &mut Shell, how: &Committing) -> Result<(), Failure> {
     let Some(within_s) = how.confirm_within.filter(|_| !how.json) else {
         return Ok(());
@@ -200,7 +204,7 @@ fn agreed(shell: &mut Shell) -> Result<(), Failure> {
     }
 }
 
-/// The change on trial stays, or is taken back.
+/// Confirms or rolls back the unconfirmed change.
 pub(crate) fn end_trial(shell: &mut Shell, keep: bool) -> Result<(), Failure> {
     change::end_trial(&mut *shell.access, keep, "")?;
     shell.session = None;
@@ -211,7 +215,7 @@ pub(crate) fn end_trial(shell: &mut Shell, keep: bool) -> Result<(), Failure> {
     })
 }
 
-/// Work a change out; outside a prompt it is committed at once.
+/// Applies a change to the session. Outside an interactive session it is committed immediately.
 pub(crate) fn change(
     shell: &mut Shell,
     work: impl FnOnce(&mut Session) -> Result<(), Failure>,
@@ -235,7 +239,7 @@ pub(crate) fn change(
     }
 }
 
-/// Check pending changes and send them.
+/// Validates and commits pending changes without prompting.
 pub(crate) fn at_once(shell: &mut Shell, force: bool) -> Result<(), Failure> {
     let how = Committing {
         yes: true,

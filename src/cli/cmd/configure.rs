@@ -1,4 +1,5 @@
-//! `crm configure`: the configuration shown and changed. A change is worked out on a copy, checked, and sent as one patch.
+//! `crm configure`: shows and changes the configuration. A change is applied to a copy, validated
+//! and sent as one patch.
 
 mod defaults;
 pub(crate) mod load;
@@ -30,7 +31,7 @@ use crate::{
 use super::{elsewhere, one};
 use load::load;
 
-/// Run one command of the level.
+/// Runs a `crm configure` subcommand.
 pub fn run(shell: &mut Shell, command: Configure) -> Result<(), Failure> {
     match command {
         Configure::Show { words } => show(shell, &words),
@@ -121,14 +122,14 @@ pub fn run(shell: &mut Shell, command: Configure) -> Result<(), Failure> {
     }
 }
 
-/// The line that these words were: quotes where the caller's shell took them off.
+/// Joins arguments into a statement, restoring the quotes that the caller's shell removed.
 pub(crate) fn line_of(keyword: &str, words: &[String]) -> String {
     let mut line = keyword.to_owned();
     for word in words {
         line.push(' ');
         let quoted = word.contains('"') || word.contains('\'');
         match word.split_once('=') {
-            // Already as it is written in a file.
+            // Already quoted as in a configuration file.
             _ if quoted
                 && crate::language::statements(word).is_ok_and(|found| found.len() == 1)
                 && !blank(word) =>
@@ -161,7 +162,7 @@ fn object(shell: &mut Shell, keyword: &str, words: Vec<String>) -> Result<(), Fa
     state(shell, &line_of(keyword, &words))
 }
 
-/// What a statement may do to what is there already.
+/// Returns whether a statement may overwrite existing objects.
 fn mode(shell: &Shell) -> Mode {
     if shell.force {
         Mode::Update
@@ -170,7 +171,7 @@ fn mode(shell: &Shell) -> Mode {
     }
 }
 
-/// One statement of the language takes effect.
+/// Applies one configuration statement.
 pub(crate) fn state(shell: &mut Shell, source: &str) -> Result<(), Failure> {
     let mode = mode(shell);
     let mut gone = Vec::new();
@@ -190,7 +191,7 @@ pub(crate) fn state(shell: &mut Shell, source: &str) -> Result<(), Failure> {
     })
 }
 
-/// Everything but the nodes goes.
+/// Deletes everything except the nodes.
 fn erase(shell: &mut Shell, how: &Committing) -> Result<(), Failure> {
     let session = shell.session()?;
     let nodes = session.document.configuration().child("nodes").cloned();
@@ -208,7 +209,8 @@ fn erase(shell: &mut Shell, how: &Committing) -> Result<(), Failure> {
     super::commit::commit(shell, how, false)
 }
 
-/// Which objects the words ask for: all that any of them names. `and` keeps of those before it what the next word names, too.
+/// Returns the union of the objects that the selectors match. `and` intersects the result so far
+/// with the next selector.
 fn selected(
     document: &Document,
     base: Option<&Cib>,
@@ -231,7 +233,7 @@ fn selected(
     Ok(found)
 }
 
-/// Which objects one word asks for.
+/// Returns the objects that one selector matches.
 fn named(document: &Document, base: Option<&Cib>, word: &str) -> Result<Vec<String>, Failure> {
     let those = |wanted: &dyn Fn(Place, &Element) -> bool| -> Vec<String> {
         let all = document.objects().into_iter();
@@ -242,7 +244,7 @@ fn named(document: &Document, base: Option<&Cib>, word: &str) -> Result<Vec<Stri
     };
     let found = if let Some(kind) = word.strip_prefix("type:") {
         let tag = tag_of(kind);
-        // That there are none of a kind is an answer.
+        // No objects of a type is a valid result, not an error.
         return Ok(those(&|place, element| {
             element.is(tag) || place == Place::Property && kind == "property"
         }));
@@ -300,7 +302,7 @@ fn object_name(place: Place, element: &Element) -> String {
     .to_owned()
 }
 
-/// Text of the selected objects; without `secrets`, they are all there.
+/// Formats the selected objects. Secrets are masked only if `secrets` is given.
 fn text_of(
     session: &Session,
     words: &[String],
@@ -336,7 +338,7 @@ fn text_of(
     })
 }
 
-/// For a person's eyes: secrets stay where they are.
+/// Prints the selected objects with secrets masked.
 fn show(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let (obscure, words): (Vec<String>, Vec<String>) = words
         .iter()
@@ -360,7 +362,7 @@ fn show(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
 }
 
 fn delete(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
-    // Nothing runs by a copy or a file, and what is made of it later is shown before.
+    // Nothing runs from a shadow CIB or a file, and committing it later shows a preview.
     if !shell.force && shell.access.live() {
         let cib = shell.cib()?;
         let facts = facts_of(&cib);
@@ -378,7 +380,7 @@ fn delete(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     change(shell, |session| {
         let mut changed = session.document.clone();
         for id in ids {
-            // A member may be gone with its group already.
+            // A member may already have been deleted with its group.
             if beside.contains(id) {
                 continue;
             }
@@ -527,12 +529,12 @@ fn verify(shell: &mut Shell) -> Result<(), Failure> {
     let session = shell.session()?;
     let root = session.changed();
     let root = cib::upgrade::to_check(&root);
-    // Lines of what the daemon sent are lines of no text that anybody has seen.
+    // Line numbers are meaningless for a CIB that came from the daemon.
     let findings = check::all(&root, !shell.access.live());
     super::commit::tell(shell, findings, false)
 }
 
-/// Whether a word begins a statement of the language.
+/// Whether `word` is a keyword that starts a configuration statement.
 pub fn is_statement(word: &str) -> bool {
     KEYWORDS.contains(&word) || matches!(word, "collocation" | "master")
 }

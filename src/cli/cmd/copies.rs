@@ -1,4 +1,5 @@
-//! `crm cib new`, `use`, `commit`, ...: copies of the configuration, on which the shell works until one is committed.
+//! `crm cib new`, `use`, `commit` and related commands: shadow CIBs, which the shell edits until
+//! one is committed.
 
 use std::{ffi::OsStr, fs, path::Path};
 
@@ -20,10 +21,10 @@ use crate::{
     xml::{Element, Limits, write},
 };
 
-/// What crmsh calls the cluster among its copies.
+/// crmsh's name for the live CIB.
 const LIVE: &str = "live";
 
-/// Make a copy of what is in force, or an empty one, and work on it.
+/// Creates a shadow CIB, empty or copied from the live CIB, and switches to it.
 pub(crate) fn new(shell: &mut Shell, name: &str, words: &[String]) -> Result<(), Failure> {
     let mut empty = false;
     for word in words {
@@ -47,7 +48,7 @@ pub(crate) fn new(shell: &mut Shell, name: &str, words: &[String]) -> Result<(),
     shell.say(&format!("{name}: copy made"))
 }
 
-/// Work on a copy, or on the cluster again.
+/// Switches to a shadow CIB or back to the live CIB.
 pub(crate) fn enter(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
     let name = name.unwrap_or(LIVE);
     if name != LIVE && !access::shadow_file(OsStr::new(name)).exists() {
@@ -69,7 +70,7 @@ pub(crate) fn enter(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure
     Ok(())
 }
 
-/// The shell works on the copy from now on, at a prompt or in a file of commands.
+/// Switches an interactive or batch session to the shadow CIB.
 fn begin(shell: &mut Shell, name: &str) -> Result<(), Failure> {
     if shell.deferred {
         leaving(shell)?;
@@ -79,7 +80,7 @@ fn begin(shell: &mut Shell, name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What is not committed belongs to what was worked on.
+/// Rejects switching while there are uncommitted changes, which belong to the current CIB.
 fn leaving(shell: &mut Shell) -> Result<(), Failure> {
     if shell
         .session
@@ -100,7 +101,7 @@ fn no_copy(name: &str) -> Failure {
         .cure("crm cib list lists them; crm cib new NAME makes one")
 }
 
-/// The copy that is meant: the one named, or the one that is worked on.
+/// Returns the named shadow CIB, or else the active one.
 fn meant(shell: &Shell, name: Option<&str>) -> Result<String, Failure> {
     let active = || access::active_shadow().map(|name| name.to_string_lossy().into_owned());
     name.map(str::to_owned)
@@ -109,7 +110,7 @@ fn meant(shell: &Shell, name: Option<&str>) -> Result<String, Failure> {
         .ok_or_else(|| Failure::usage("which copy?").cure("crm cib list lists them"))
 }
 
-/// Make the cluster's configuration what a copy says.
+/// Replaces the cluster's configuration with that of a shadow CIB.
 pub(crate) fn commit(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
     let name = meant(shell, name)?;
     if !access::shadow_file(OsStr::new(&name)).exists() {
@@ -120,7 +121,7 @@ pub(crate) fn commit(shell: &mut Shell, name: Option<&str>) -> Result<(), Failur
     shell.say(&format!("{name}: committed to the cluster"))
 }
 
-/// Make a copy again what is in force.
+/// Resets a shadow CIB to the live CIB.
 pub(crate) fn reset(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
     let name = meant(shell, name)?;
     checked(&name)?;
@@ -128,7 +129,7 @@ pub(crate) fn reset(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure
     shell.say(&format!("{name}: as the cluster is"))
 }
 
-/// Throw copies away.
+/// Deletes shadow CIBs.
 pub(crate) fn delete(shell: &mut Shell, names: &[String]) -> Result<(), Failure> {
     for name in names {
         if shell.copy.as_deref() == Some(name) {
@@ -152,7 +153,7 @@ pub(crate) fn delete(shell: &mut Shell, names: &[String]) -> Result<(), Failure>
     Ok(())
 }
 
-/// Names of all copies; a star marks the one that is worked on.
+/// Lists the shadow CIBs, marking the active one with an asterisk.
 pub(crate) fn list(shell: &mut Shell) -> Result<(), Failure> {
     let any = access::shadow_file(OsStr::new("x"));
     let folder = any.parent().unwrap_or(Path::new("."));
@@ -182,7 +183,7 @@ pub(crate) fn list(shell: &mut Shell) -> Result<(), Failure> {
     }
 }
 
-/// What a copy would change.
+/// Shows the difference between the live CIB and the active shadow CIB.
 pub(crate) fn diff(shell: &mut Shell, xml: bool) -> Result<(), Failure> {
     let name = meant(shell, None)?;
     let file = access::shadow_file(OsStr::new(&name));
@@ -213,14 +214,14 @@ fn read(file: &Path) -> Result<Cib, Failure> {
     Cib::parse(&text, &Limits::STORED).map_err(|error| failed(error.to_string()))
 }
 
-/// Make a copy of a saved input of a transition, or of any CIB in a file.
+/// Creates a shadow CIB from a saved scheduler input or any CIB file.
 pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Result<(), Failure> {
     let of_number = saved::Name::parse(input).filter(|_| !input.contains('/'));
     let file = match of_number {
         Some(number) => saved::file(&Paths::from_env().data, number),
         None => input.into(),
     };
-    // `host2:7` is what another node has decided.
+    // `host2:7` refers to a transition saved on another node.
     let other = input
         .split_once(':')
         .filter(|_| !input.contains('/') && !file.exists());
@@ -248,7 +249,7 @@ pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Resu
         );
     }
     let mut root = cib.into_root();
-    // It was looked at then; from now on it is a configuration like any other.
+    // Drop the saved evaluation time, so that the copy behaves like any other configuration.
     root.unset("execution-date");
     if !root.has("validate-with") {
         root.set("validate-with", SCHEMA);

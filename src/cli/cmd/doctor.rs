@@ -1,4 +1,4 @@
-//! `crm doctor`: what does no harm today and bites later.
+//! `crm doctor`: reports latent problems that cause no failure yet.
 
 use serde_json::{Value, json};
 
@@ -18,7 +18,7 @@ use crate::{
     terms::CrmExit,
 };
 
-/// Look.
+/// Runs all checks.
 pub(crate) fn found(access: &mut dyn Access) -> Result<Vec<Finding>, Failure> {
     let cib = access.cib()?;
     let facts = facts_of(&cib);
@@ -38,7 +38,7 @@ pub(crate) fn found(access: &mut dyn Access) -> Result<Vec<Finding>, Failure> {
     }))
 }
 
-/// Look, and tell.
+/// Runs all checks and prints the findings.
 pub fn run(shell: &mut Shell, doctor: &Doctor) -> Result<(), Failure> {
     let found = found(&mut *shell.access)?;
     if doctor.json {
@@ -79,7 +79,7 @@ fn as_text(it: &Finding) -> String {
     format!("{word}: {}\n    {}{command}", it.what, it.why)
 }
 
-/// For programs.
+/// Formats a finding as JSON.
 pub(crate) fn as_json(it: &Finding) -> Value {
     json!({
         "severity": match it.severity {

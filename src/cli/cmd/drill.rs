@@ -1,4 +1,5 @@
-//! `crm drill`: what if a machine fails? Tried on a copy of the live state, and, if it is told to, on the machines.
+//! `crm drill`: simulates a node failure on a copy of the live state or, on request, performs it on
+//! the cluster.
 
 mod really;
 
@@ -23,7 +24,7 @@ use crate::{
     terms::CrmExit,
 };
 
-/// Try what was asked for.
+/// Runs the requested drill.
 pub fn run(shell: &mut Shell, drill: &Drill) -> Result<(), Failure> {
     let loss = match (&drill.node, &drill.site) {
         (Some(name), _) => Loss::Node(name.clone()),
@@ -69,23 +70,23 @@ pub fn run(shell: &mut Shell, drill: &Drill) -> Result<(), Failure> {
     .cure("crm explain RESOURCE --node NODE tells what keeps it off the other nodes"))
 }
 
-/// What is to be lost.
+/// The failure to simulate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Loss {
-    /// A node.
+    /// One node.
     Node(String),
     /// All nodes of a site at once.
     Site {
-        /// The node attribute that names sites.
+        /// The node attribute that holds the site name.
         by: String,
-        /// The site.
+        /// Name of the site.
         name: String,
     },
     /// Each node, one at a time.
     EachNode,
 }
 
-/// What comes of it.
+/// Simulates the failure and returns one result per scenario.
 pub(crate) fn verdicts(
     access: &mut dyn Access,
     cib: &Cib,
@@ -109,7 +110,7 @@ pub(crate) fn verdicts(
         .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))
 }
 
-/// The failures that are asked for.
+/// Returns the requested failure scenarios.
 fn wanted(facts: &Facts, votes: &Votes, loss: &Loss) -> Result<Vec<forecast::Failure>, Failure> {
     let failure = |name: String, nodes: Vec<String>| forecast::Failure {
         quorate: votes.quorate(&nodes),
@@ -157,7 +158,7 @@ fn wanted(facts: &Facts, votes: &Votes, loss: &Loss) -> Result<Vec<forecast::Fai
     Ok(forecast::single_failures(facts, votes))
 }
 
-/// Nodes that take nothing over, because they are not there or are not to.
+/// Returns the nodes that cannot take over resources: offline, in standby or in maintenance.
 fn out_of_use(facts: &Facts) -> Vec<String> {
     let word = |node: &crate::policy::facts::Node| {
         let word = match (node.online, node.standby, node.maintenance) {
@@ -227,7 +228,7 @@ fn waits_text(verdict: &Verdict) -> String {
     by_wait.into_iter().map(line).collect()
 }
 
-/// For programs.
+/// Formats a drill result as JSON.
 pub(crate) fn as_json(verdict: &Verdict) -> Value {
     let fate = |(rsc, fate): &(String, Fate)| {
         let it = verdict.interruptions.iter().find(|it| it.rsc == *rsc);

@@ -1,4 +1,4 @@
-//! `crm configure edit`: objects in an editor, read back when it ends.
+//! `crm configure edit`: opens objects in an editor and reads them back when it exits.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use crate::{
     terms::CrmExit,
 };
 
-/// Edit these objects, or all.
+/// Edits these objects, or all if `ids` is empty.
 pub(super) fn edit(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     let session = shell.session()?;
     if let Some(missing) = ids.iter().find(|id| session.document.find(id).is_none()) {
@@ -31,9 +31,9 @@ pub(super) fn edit(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     std::fs::create_dir(&folder)?;
     let file = folder.join("configuration.crm");
     let result = store(&file, &text).and_then(|()| again_and_again(shell, ids, &text, &file));
-    // What somebody wrote is not thrown away because of a mistake in it.
+    // Keep the user's edits if they contain an error.
     if result.is_ok() || std::fs::read_to_string(&file).is_ok_and(|left| left == text) {
-        // A left-over copy in a private folder does no harm.
+        // A leftover copy in a private directory is harmless.
         let _ = std::fs::remove_dir_all(&folder);
         return result;
     }
@@ -47,7 +47,7 @@ pub(super) fn edit(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     })
 }
 
-/// Until it can be read, or the person has enough.
+/// Reopens the editor until the text parses or the user gives up.
 fn again_and_again(
     shell: &mut Shell,
     ids: &[String],
@@ -72,7 +72,7 @@ fn again_and_again(
     }
 }
 
-/// The new text of these objects, or of all, takes the place of the old one.
+/// Replaces these objects, or all, with the new text.
 pub(super) fn taken(shell: &mut Shell, ids: &[String], new: &str) -> Result<(), Failure> {
     let mut beside = Vec::new();
     change(shell, |session| {
@@ -83,7 +83,7 @@ pub(super) fn taken(shell: &mut Shell, ids: &[String], new: &str) -> Result<(), 
     beside.try_for_each(|id| shell.say(&format!("also deleted: {id}")))
 }
 
-/// Let an editor have the file.
+/// Runs the editor on the file.
 fn edited(file: &Path) -> Result<(), Failure> {
     let editor = std::env::var("EDITOR")
         .or_else(|_| std::env::var("VISUAL"))

@@ -1,11 +1,12 @@
-//! Words of the crm shell that mean nothing here, or are said in another way: each is answered with what to type.
+//! crmsh commands that are unsupported or have a different equivalent. Each returns an error that
+//! names the alternative.
 
 use crate::{
     cli::{admin::ring::Ring, failure::Failure, shell::Shell, show::quorum},
     terms::CrmExit,
 };
 
-/// What a word meant, and what does it here.
+/// Each command, why it is unsupported, and the alternative.
 const ANSWERS: &[(&str, &str, &str)] = &[
     (
         "assist",
@@ -104,9 +105,9 @@ const ANSWERS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Say what to type instead.
+/// Returns an error that names the alternative to `word`.
 pub(crate) fn answer(shell: &mut Shell, word: &str, rest: &[String]) -> Result<(), Failure> {
-    // What clients ask of Corosync is known.
+    // `corosync status` is supported, because clients query it.
     if word == "corosync" && rest.first().is_some_and(|word| word == "status") {
         let ring = Ring::read(&mut *shell.access)?;
         shell.say(&quorum::status(&ring, &quorum::Style::default()))?;
@@ -125,7 +126,7 @@ mod tests {
     use super::ANSWERS;
 
     #[test]
-    fn every_answer_says_what_to_do() {
+    fn every_unsupported_command_names_an_alternative() {
         for (word, text, cure) in ANSWERS {
             assert!(
                 !word.is_empty() && !text.is_empty() && !cure.is_empty(),

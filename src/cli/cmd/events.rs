@@ -1,9 +1,9 @@
-//! `crm history log`: what happened, in the order in which it did, from what the cluster itself records: changes of the
-//! configuration, transitions, what agents did, fencing. It is the same with and without a journal.
+//! `crm history log`: a timeline built from the cluster's own records of configuration changes,
+//! transitions, resource operations and fencing. It does not depend on the systemd journal.
 //!
-//! Each record has a place of its own: changes are remembered on every node, fencing by the fencers, what agents did in
-//! the status of the CIB. There only the newest of each operation is, but every input that a coordinator kept has a
-//! status of its own time.
+//! Changes are stored on every node, fencing by the fencers, and operations in the CIB status. The
+//! status holds only the latest run of each operation, but each saved scheduler input contains the
+//! status of its time.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -27,20 +27,20 @@ use crate::{
     xml::Element,
 };
 
-/// What of it is shown.
+/// Filter and output options.
 #[derive(Debug, Default)]
 pub(super) struct Asked {
-    /// Nodes and resources, or the transition that it begins with.
+    /// Nodes and resources to filter by, or the transition to start from.
     pub(super) words: Vec<String>,
-    /// So many of the newest.
+    /// Maximum number of events, keeping the newest.
     pub(super) last: usize,
-    /// As JSON.
+    /// Whether to print JSON.
     pub(super) json: bool,
-    /// Nothing after this time, if something is said.
+    /// End of the time range, if any.
     pub(super) to_s: Option<i64>,
 }
 
-/// What of all that is known is asked for, in its order.
+/// Returns the events that match the filter, sorted.
 fn asked_for(
     shell: &mut Shell,
     asked: &Asked,
@@ -61,8 +61,8 @@ fn asked_for(
     Ok(events)
 }
 
-/// What mattered in a time, as words to look for: that something failed, that somebody was fenced, that the configuration
-/// changed, and all that agents worked on.
+/// Prints search tags for a period: whether there was a failure, fencing or a configuration change,
+/// and the resources that had operations.
 pub(super) fn tags(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
     let (words, from_s) = meant(&shell.cib()?, &asked.words)?;
     let events = asked_for(shell, asked, &words, from_s)?;
@@ -75,7 +75,7 @@ fn tags_of(events: &[Event]) -> Vec<&str> {
         match event.kind {
             Kind::Change | Kind::Fencing => drop(tags.insert(event.kind.word())),
             Kind::Transition => {}
-            // The node is the first that it is about.
+            // The first entry of `about` is the node.
             Kind::Operation => tags.extend(event.about.iter().skip(1).map(String::as_str)),
         }
         if event.failed {
@@ -85,7 +85,7 @@ fn tags_of(events: &[Event]) -> Vec<&str> {
     tags.into_iter().collect()
 }
 
-/// Show it.
+/// Prints the timeline.
 pub(super) fn run(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
     let (words, from_s) = meant(&shell.cib()?, &asked.words)?;
     let events = asked_for(shell, asked, &words, from_s)?;
@@ -118,14 +118,14 @@ pub(super) fn run(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
     shell.say(&format!("What daemons and agents wrote beside it: {more}"))
 }
 
-/// The names that are asked about, or the time of the transition that is.
+/// Resolves arguments to node and resource names, and to the start time of a named transition.
 fn meant(cib: &Cib, words: &[String]) -> Result<(Vec<String>, Option<i64>), Failure> {
     let known = names_in(cib.root());
     let (mut names, mut from_s) = (Vec::new(), None);
     for word in words {
         if known.contains(word.as_str()) {
             names.push(word.clone());
-            // What is done with a group or a clone is done with its members.
+            // The operations of a group or clone are recorded for its members.
             let whole = object::resource(cib.root(), word).map(|(element, _)| element);
             let inside = whole.into_iter().flat_map(Element::descendants);
             let inside = inside.filter(|element| object::is_resource(element.tag()));
@@ -141,7 +141,7 @@ fn meant(cib: &Cib, words: &[String]) -> Result<(Vec<String>, Option<i64>), Fail
     Ok((names, from_s))
 }
 
-/// Nodes and resources, also those of which only the history is left.
+/// Returns the names of all nodes and resources, including those that exist only in the history.
 fn names_in(root: &Element) -> BTreeSet<&str> {
     let all = root.descendants();
     all.filter_map(|element| match element.tag() {
@@ -152,7 +152,8 @@ fn names_in(root: &Element) -> BTreeSet<&str> {
     .collect()
 }
 
-/// What is recorded about these nodes and resources (without any, about all) since this time, for programs.
+/// Returns as JSON the events since `since_s` for these nodes and resources, or for all if none are
+/// given.
 pub(crate) fn recorded(
     access: &mut dyn Access,
     data: &Path,
@@ -188,7 +189,7 @@ fn collect(
     Ok(events)
 }
 
-/// Those of all nodes that tell theirs.
+/// Returns the transitions saved on all nodes that respond.
 fn transitions(
     access: &mut dyn Access,
     data: &Path,
@@ -199,7 +200,7 @@ fn transitions(
     let all = kept::list(access, data, last).unwrap_or_default();
     let mut events = Vec::new();
     for name in &all.found {
-        // One may have been overwritten meanwhile.
+        // The input may have been overwritten since it was listed.
         let Ok(kept) = kept::read(access, data, name) else {
             continue;
         };
@@ -242,7 +243,7 @@ fn as_json(event: &Event) -> Value {
     })
 }
 
-/// What to ask the journal.
+/// Returns the `journalctl` command for a time range.
 fn journal(from_s: Option<i64>, to_s: Option<i64>) -> String {
     let mut line = "journalctl --unit=systole".to_owned();
     for (option, time_s) in [("since", from_s), ("until", to_s)] {
@@ -260,7 +261,7 @@ mod tests {
     use crate::xml::{Limits, parse};
 
     #[test]
-    fn tags_name_failures_and_what_was_worked_on() {
+    fn tags_include_errors_and_resources() {
         let op = |rc: i32| {
             let text = format!(
                 "<lrm_rsc_op operation=\"start\" call-id=\"3\" rc-code=\"{rc}\" op-status=\"0\" \

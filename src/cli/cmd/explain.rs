@@ -1,4 +1,4 @@
-//! `crm explain`: of the cluster, of a file, or of what a coordinator saved.
+//! `crm explain` for the live cluster, a CIB file or a saved scheduler input.
 
 use std::path::Path;
 
@@ -21,7 +21,7 @@ use crate::{
     xml::Limits,
 };
 
-/// Explain what was asked for.
+/// Runs `crm explain`.
 pub fn run(shell: &mut Shell, explain: &Explain) -> Result<(), Failure> {
     let words: Vec<&str> = explain.what.iter().map(String::as_str).collect();
     let (text, json) = match (&explain.transition, words.as_slice()) {
@@ -48,7 +48,7 @@ pub fn run(shell: &mut Shell, explain: &Explain) -> Result<(), Failure> {
             let only = explain.node.as_deref();
             let only = only.map(|name| asked.node(name)).transpose()?;
             let Some(rsc) = asked.resource(name) else {
-                // Whoever names a node means it.
+                // Accept a node name without the `node` keyword.
                 if let Some(node) = asked.outcome.facts.node_by_name(name)
                     && only.is_none()
                 {
@@ -76,11 +76,11 @@ pub fn run(shell: &mut Shell, explain: &Explain) -> Result<(), Failure> {
     say(shell, explain, (text, json))
 }
 
-/// Why each instance of a resource is where it is, or is not on this node, for programs.
+/// Explains as JSON the placement of each instance of a resource, or why it is not on `only`.
 fn answers(access: &mut dyn Access, asked: &Asked, rsc: RscIdx, only: Option<NodeIdx>) -> Value {
     let words = said::said(access, asked, rsc);
     let mut json = resource::json(asked, rsc, only);
-    // Each answer has what is said of its own resource.
+    // Attach each resource's own agent output to its entry.
     for answer in json.as_array_mut().into_iter().flatten() {
         let own = |it: &&crate::executor::Words| answer["resource"] == it.rsc;
         let own: Vec<_> = words.iter().filter(own).cloned().collect();
@@ -89,7 +89,7 @@ fn answers(access: &mut dyn Access, asked: &Asked, rsc: RscIdx, only: Option<Nod
     json
 }
 
-/// The same of the resource with this id, and the node with this name.
+/// Explains a resource as JSON, given its id and an optional node name.
 pub(crate) fn of_resource(
     access: &mut dyn Access,
     id: &str,
@@ -103,14 +103,14 @@ pub(crate) fn of_resource(
     Ok(answers(access, &asked, rsc, only))
 }
 
-/// Why a node is as it is, and runs what it runs, for programs.
+/// Explains a node's state and resources as JSON.
 pub(crate) fn of_node(access: &mut dyn Access, name: &str) -> Result<Value, Failure> {
     let asked = Asked::present(access)?;
     let node = asked.node(name)?;
     Ok(node::explain(&asked, node, false).1)
 }
 
-/// Why each action of a kept transition was in it, for programs.
+/// Explains each action of a saved transition as JSON.
 pub(crate) fn of_transition(kept: saved::Saved) -> Value {
     let name = kept.name.to_string();
     transition::explain(&decided(kept), Some(&name)).1
@@ -128,12 +128,12 @@ fn say(shell: &mut Shell, explain: &Explain, (text, json): (String, Value)) -> R
     }
 }
 
-/// The CIB that a transition began with.
+/// Returns the input CIB of a saved transition.
 pub(crate) fn past_cib(data: &Path, which: &str) -> Result<Cib, Failure> {
     past(data, which).map(|(asked, _)| asked.cib)
 }
 
-/// What a coordinator decided on: by its number, or in a file.
+/// Loads a saved scheduler input by number or path.
 fn past(data: &Path, which: &str) -> Result<(Asked, String), Failure> {
     if which.contains('/') || which.ends_with(".xml") {
         return in_file(which);
@@ -163,7 +163,7 @@ fn in_file(path: &str) -> Result<(Asked, String), Failure> {
     Ok((Asked::of(cib, None, sanitized), path.to_owned()))
 }
 
-/// Why a saved input can't be read, and where there are some.
+/// Returns the error for an unreadable scheduler input, with a hint on where to find others.
 fn unreadable(data: &Path, name: saved::Name, error: saved::Error) -> Failure {
     let folder = saved::folder(data);
     let absent =
@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_saved_transition_is_found_by_its_number_or_the_error_says_where_others_are() {
+    fn finds_saved_transition_by_number_or_hints_at_others() {
         let data = tempfile::tempdir().expect("a temporary folder");
         let missing = |which| past(data.path(), which).err().expect("it is not there");
         let none = missing("7");

@@ -1,5 +1,5 @@
-//! `crm history`: the transitions that coordinators started, the newest last. What each did is not stored but decided once more,
-//! from the input that was kept.
+//! `crm history`: lists the transitions started by coordinators, oldest first. Their actions are
+//! not stored but recomputed from the saved inputs.
 
 use std::path::Path;
 
@@ -23,13 +23,13 @@ use crate::{
     xml::Element,
 };
 
-/// So many things that a transition did are on its line.
+/// Default number of actions shown per transition.
 const DEEDS: usize = 3;
 
-/// One line.
+/// Summary of one transition.
 pub(crate) struct Line {
     name: String,
-    /// As commands take it.
+    /// The name in the form that commands accept.
     shown: String,
     coordinator: Option<String>,
     transition: Option<i64>,
@@ -39,7 +39,7 @@ pub(crate) struct Line {
     pub(crate) deeds: Vec<String>,
 }
 
-/// List them, or show something of them.
+/// Lists the transitions or runs a subcommand.
 pub fn run(shell: &mut Shell, history: History) -> Result<(), Failure> {
     match history.command {
         Some(past) => super::past::run(shell, past),
@@ -47,7 +47,7 @@ pub fn run(shell: &mut Shell, history: History) -> Result<(), Failure> {
     }
 }
 
-/// Names of all that are kept on this node, the oldest first.
+/// Returns the names of the inputs saved on this node, oldest first.
 pub(super) fn names() -> Result<Vec<saved::Name>, Failure> {
     names_in(&Paths::from_env().data)
 }
@@ -78,14 +78,15 @@ fn none_kept_in(data: &Path) -> Failure {
         .cure("they are kept on the node that is the coordinator: crm status names it")
 }
 
-/// The newest of all nodes, the newest last, and whose are missing.
+/// Returns the latest transitions of all nodes, oldest first, and the nodes whose transitions are
+/// unavailable.
 pub(crate) fn of_all(
     access: &mut dyn Access,
     data: &Path,
     last: usize,
 ) -> Result<(Vec<Line>, Vec<kept::Missing>), Failure> {
     let all = kept::list(access, data, last)?;
-    // One may have been overwritten meanwhile.
+    // The input may have been overwritten since it was listed.
     let found = all.found.iter().filter_map(|kept| {
         let saved = kept::read(access, data, kept).ok()?;
         Some(line(kept, &saved).1)
@@ -93,7 +94,7 @@ pub(crate) fn of_all(
     Ok((found.collect(), all.missing))
 }
 
-/// One of this node.
+/// Summarizes one transition saved on `node`.
 pub(crate) fn of_one(node: &str, saved: &saved::Saved) -> Line {
     let kept = Kept {
         kept_ms: 0,
@@ -104,13 +105,13 @@ pub(crate) fn of_one(node: &str, saved: &saved::Saved) -> Line {
     line(&kept, saved).1
 }
 
-/// The newest of those that are to be shown.
+/// Prints the latest transitions that match the session's filters.
 pub(super) fn list(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {
     let lines = lines(shell, last)?;
     if json {
         let named = |line: &Line| {
             let mut value = as_json(line);
-            // As other commands take it.
+            // Use the name in the form that other commands accept.
             value["input"] = line.shown.clone().into();
             value
         };
@@ -122,7 +123,7 @@ pub(super) fn list(shell: &mut Shell, last: usize, json: bool) -> Result<(), Fai
     shell.say(&texts.join("\n"))
 }
 
-/// What was done with these resources, or on these nodes.
+/// Prints the actions that involve these resources or nodes.
 pub(super) fn about(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let mut found = Vec::new();
     for mut line in lines(shell, usize::MAX)? {
@@ -140,7 +141,7 @@ pub(super) fn about(shell: &mut Shell, words: &[String]) -> Result<(), Failure> 
     shell.say(&found.join("\n"))
 }
 
-/// Names and other words in what was done.
+/// Splits a summary line into words.
 pub(super) fn words(deed: &str) -> impl Iterator<Item = &str> {
     deed.split(|c: char| c.is_whitespace() || "(),:'".contains(c))
 }
@@ -164,14 +165,14 @@ fn lines(shell: &mut Shell, last: usize) -> Result<Vec<Line>, Failure> {
                     lines.push(line);
                 }
             }
-            // One may have been overwritten meanwhile.
+            // The input may have been overwritten since it was listed.
             Err(failure) => shell.warn(&format!("{kept}: {}", failure.message)),
         }
     }
     Ok(lines)
 }
 
-/// What began with one of them, and when.
+/// Returns the start time and summary of a saved transition.
 pub(super) fn line(kept: &Kept, saved: &saved::Saved) -> (i64, Line) {
     let cib = &saved.cib;
     let now_s = cib.get("execution-date").and_then(|text| text.parse().ok());
@@ -195,7 +196,7 @@ pub(super) fn line(kept: &Kept, saved: &saved::Saved) -> (i64, Line) {
     (now_s, line)
 }
 
-/// The node that decided on this.
+/// Returns the name of the DC recorded in the CIB.
 fn coordinator(cib: &Element) -> Option<String> {
     let id = cib.get("dc-uuid")?;
     let nodes = cib.child("configuration")?.child("nodes")?;
@@ -220,7 +221,7 @@ fn as_text(line: &Line, deeds: usize) -> String {
     out
 }
 
-/// For programs.
+/// Formats a transition summary as JSON.
 pub(crate) fn as_json(line: &Line) -> Value {
     json!({
         "input": line.name,

@@ -1,4 +1,4 @@
-//! `crm import`: what other programs were configured for, as a configuration of ours, with a word on every line.
+//! `crm import`: converts the configuration of other software, with a note for every input line.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -20,10 +20,10 @@ use crate::{
     xml::Limits,
 };
 
-/// No configuration of a person is longer; a CIB may be.
+/// Maximum size of an included file. Hand-written configurations are smaller; a CIB may be larger.
 const INCLUDED: u64 = 16 << 20;
 
-/// Run it.
+/// Runs `crm import`.
 pub fn run(shell: &mut Shell, import: &args::Import) -> Result<(), Failure> {
     let how = &import.how;
     let applies = import.apply || how.dry_run;
@@ -57,7 +57,7 @@ pub fn run(shell: &mut Shell, import: &args::Import) -> Result<(), Failure> {
     }
 }
 
-/// The same way into the cluster that `crm configure load` goes.
+/// Applies the result in the same way as `crm configure load`.
 fn apply(shell: &mut Shell, words: &args::Import, mut read: Import) -> Result<(), Failure> {
     let nodes = shell.session()?.document.nodes();
     for node in read.keep_nodes(&nodes) {
@@ -91,7 +91,7 @@ fn wrong(broken: Broken) -> Failure {
     }
 }
 
-/// `[NODE=]FILE`. A file that is there is one, whatever its name.
+/// Reads a `[NODE=]FILE` argument. The name of an existing file is never split at `=`.
 fn source(word: &str, kind: Option<import::Kind>) -> Result<Source, Failure> {
     let (node, file) = match word.split_once('=') {
         Some((node, file)) if !Path::new(word).exists() => (Some(node.to_owned()), file),
@@ -140,7 +140,7 @@ fn source(word: &str, kind: Option<import::Kind>) -> Result<Source, Failure> {
     })
 }
 
-/// A file as text, whatever program has saved it.
+/// Decodes a file to text, whatever its encoding.
 fn text(file: &str, bytes: &[u8]) -> Result<blocks::Text, Failure> {
     let written = written::read(file, bytes)?;
     Ok(blocks::Text {
@@ -152,7 +152,7 @@ fn text(file: &str, bytes: &[u8]) -> Result<blocks::Text, Failure> {
     })
 }
 
-/// The files that an include line of a file means; paths are relative to that file.
+/// Reads the files matched by an include line. Paths are relative to the including file.
 fn included(from: &str, pattern: &str) -> Result<Vec<blocks::Text>, String> {
     let folder = Path::new(from).parent().unwrap_or(Path::new(""));
     let mut paths: Vec<PathBuf> = Vec::new();
@@ -175,10 +175,10 @@ fn included(from: &str, pattern: &str) -> Result<Vec<blocks::Text>, String> {
     paths.into_iter().map(read).collect()
 }
 
-/// What is said beside the configuration, as comments of its language.
+/// Formats the manual steps and notes as configuration comments.
 fn as_comments(read: &Import) -> String {
     let mut out = String::new();
-    // Before the notes, which are as many as the lines of a file.
+    // The steps come first, because there is a note for every input line.
     if !read.steps.is_empty() {
         out.push_str("# To be typed before it, once:\n");
         for step in &read.steps {
@@ -188,7 +188,7 @@ fn as_comments(read: &Import) -> String {
     }
     out.push_str("# What became of each line:\n");
     for note in &read.notes {
-        // What was quoted may hold a line's end, which would end the comment.
+        // Quoted input may contain a line break, which would end the comment.
         out.push_str(&format!(
             "#   {}\n",
             note.to_string().replace(['\n', '\r'], " ")

@@ -1,4 +1,4 @@
-//! `crm maintenance`: the cluster leaves alone what people work on, and agents are run by hand.
+//! `crm maintenance`: switches maintenance mode and runs agent actions manually.
 
 use crate::{
     cli::{
@@ -17,7 +17,7 @@ use crate::{
     terms::CrmExit,
 };
 
-/// Run one command of the level.
+/// Runs a `crm maintenance` subcommand.
 pub(crate) fn run(shell: &mut Shell, command: Maintenance) -> Result<(), Failure> {
     let (id, on) = match command {
         Maintenance::On { id } => (id, true),
@@ -32,7 +32,7 @@ pub(crate) fn run(shell: &mut Shell, command: Maintenance) -> Result<(), Failure
     shell.settle(true)
 }
 
-/// Everything at once.
+/// Sets cluster-wide maintenance mode.
 fn whole(shell: &mut Shell, value: &str) -> Result<(), Failure> {
     let name = "maintenance-mode";
     let place = Place::new("crm_config", None, Set::Params, None)?;
@@ -69,7 +69,7 @@ fn by_hand(shell: &mut Shell, id: &str, action: &str) -> Result<(), Failure> {
     run_agent(shell, id, task)
 }
 
-/// Run the agent of a resource here and now, and say what came of it.
+/// Runs a resource's agent locally and prints the result.
 pub(crate) fn run_agent(shell: &mut Shell, id: &str, task: Task) -> Result<(), Failure> {
     let subject = Subject::resource(&mut *shell.access, id, task, false)?;
     let ran = by_hand::run(subject, task, None)?;

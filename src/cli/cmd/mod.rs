@@ -1,7 +1,8 @@
-//! The commands, one file or folder each.
-//! Enters: words of a command line.
-//! Leaves: text and an exit status.
-//! May touch: files that are named, standard input and output, the daemon's socket.
+//! The `crm` commands, one module each.
+//!
+//! Inputs: command-line arguments.
+//! Outputs: text and an exit status.
+//! Side effects: the named files, standard input and output, and the daemon's socket.
 
 pub mod cib;
 pub mod cluster;

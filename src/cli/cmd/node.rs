@@ -1,4 +1,4 @@
-//! `crm node`: nodes in and out of use, their attributes, and their end.
+//! `crm node`: standby, maintenance, attributes, fencing and removal of nodes.
 
 use crate::{
     cli::{
@@ -17,7 +17,7 @@ use crate::{
     xml::{Element, write},
 };
 
-/// Run one command of the level.
+/// Runs a `crm node` subcommand.
 pub fn run(shell: &mut Shell, command: Node) -> Result<(), Failure> {
     match command {
         Node::Show { node } => show(shell, node.as_deref()),
@@ -65,7 +65,7 @@ pub fn run(shell: &mut Shell, command: Node) -> Result<(), Failure> {
     }
 }
 
-/// The node that was named, or this one.
+/// Returns the named node, or else the local node.
 fn named(shell: &mut Shell, node: Option<String>) -> Result<String, Failure> {
     match node {
         Some(node) => {
@@ -158,7 +158,7 @@ fn online(shell: &mut Shell, node: Option<String>) -> Result<(), Failure> {
     shell.settle(changed)
 }
 
-/// The machines, which are called as their nodes are.
+/// Prints the host names, which equal the node names.
 fn servers(shell: &mut Shell, names: &[String]) -> Result<(), Failure> {
     let root = shell.cib()?.into_root();
     let known = node::members(&root);
@@ -196,7 +196,7 @@ fn words_of(shell: &mut Shell, kind: Kind, words: &[String]) -> Result<(), Failu
     known(&mut *shell.access, node)?;
     if how == "show" {
         let root = shell.cib()?.into_root();
-        // A remote node has an entry only once something is set for good.
+        // A remote node has an entry only once it has a permanent attribute.
         let entry = object::node(&root, node);
         let (scope, value) = match kind {
             Kind::Set(set) => (

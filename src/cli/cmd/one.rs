@@ -1,4 +1,5 @@
-//! One thing of the configuration shown or changed: an option, an attribute, an operation, the schema.
+//! `crm configure` subcommands that show or change a single item: an option, an attribute, an
+//! operation or the schema.
 
 use std::time::Duration;
 
@@ -15,10 +16,10 @@ use crate::{
     xml::{self, Element, Limits},
 };
 
-/// How long a program may take that rewrites objects.
+/// Timeout for a filter program.
 const FILTER_TIME: Duration = Duration::from_secs(60);
 
-/// Values in force: set by somebody, or the default.
+/// Prints the effective values of cluster options, configured or default.
 pub(super) fn get_properties(shell: &mut Shell, names: &[String]) -> Result<(), Failure> {
     let cib = Cib::new(shell.session()?.changed());
     for name in names {
@@ -36,7 +37,7 @@ pub(super) fn get_properties(shell: &mut Shell, names: &[String]) -> Result<(), 
     Ok(())
 }
 
-/// Change the pending configuration as a tree.
+/// Edits the pending configuration as an XML tree.
 fn edit(
     shell: &mut Shell,
     work: impl FnOnce(&mut Element) -> Result<(), Failure>,
@@ -53,9 +54,9 @@ fn with<T>(element: &mut Element, id: &str, work: &mut dyn FnMut(&mut Element) -
         .find_map(|child| with(child, id, work))
 }
 
-/// `ID.NAME` or `ID.OPERATION.NAME`.
+/// Sets the attribute given as `ID.NAME` or `ID.OPERATION.NAME`.
 pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Failure> {
-    // Ids may have dots, too: the longest one that there is counts.
+    // Ids may contain dots, so use the longest existing id.
     let root = shell.session()?.changed();
     let is_there = |id: &str| {
         let mut all = root.child("configuration").into_iter();
@@ -103,7 +104,7 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
     })
 }
 
-/// An attribute in a set of the object's own, or of the object itself.
+/// Updates an existing attribute in one of the object's sets or on the object itself.
 fn set_in(element: &mut Element, name: &str, value: &str) -> bool {
     let sets = ["instance_attributes", "meta_attributes", "utilization"];
     let own = element
@@ -123,7 +124,7 @@ fn set_in(element: &mut Element, name: &str, value: &str) -> bool {
     there
 }
 
-/// `RESOURCE[:ROLE] INTERVAL[:TIMEOUT]`
+/// Adds a monitor, given as `RESOURCE[:ROLE] INTERVAL[:TIMEOUT]`.
 pub(super) fn monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(), Failure> {
     let (id, role) = rsc
         .split_once(':')
@@ -175,7 +176,7 @@ pub(super) fn monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(), F
     })
 }
 
-/// At least what the agents ask for.
+/// Raises operation timeouts to at least the values that the agents advise.
 pub(super) fn default_timeouts(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     let root = shell.session()?.changed();
     let mut wanted = Vec::new();
@@ -225,7 +226,7 @@ pub(super) fn default_timeouts(shell: &mut Shell, ids: &[String]) -> Result<(), 
     })
 }
 
-/// Show it, or go over to another one.
+/// Shows or changes the schema.
 pub(super) fn schema(shell: &mut Shell, name: Option<String>) -> Result<(), Failure> {
     let root = shell.cib()?.into_root();
     let now = root.get("validate-with").unwrap_or("none").to_owned();
@@ -239,7 +240,7 @@ pub(super) fn schema(shell: &mut Shell, name: Option<String>) -> Result<(), Fail
     Ok(())
 }
 
-/// What a program makes of objects takes their place.
+/// Replaces objects with the output of a filter program.
 pub(super) fn filter(shell: &mut Shell, program: &str, ids: &[String]) -> Result<(), Failure> {
     let session = shell.session()?;
     if let Some(missing) = ids.iter().find(|id| session.document.find(id).is_none()) {
@@ -260,7 +261,7 @@ pub(super) fn filter(shell: &mut Shell, program: &str, ids: &[String]) -> Result
     super::edit::taken(shell, ids, &new)
 }
 
-/// What a program writes that is given a text.
+/// Pipes text through a shell command and returns its output.
 fn filtered(program: &str, text: String) -> Result<String, Failure> {
     let failed = |why: String| {
         Failure::new(CrmExit::ERROR, format!("{program:?}: {why}")).cure("nothing was changed")
@@ -296,14 +297,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_rewrites_a_text() {
+    fn filter_program_rewrites_text() {
         let new = filtered("sed s/a/b/", "primitive a\n".to_owned()).expect("it runs");
         assert_eq!(new, "primitive b\n");
         assert!(filtered("exit 3", String::new()).is_err());
     }
 
     #[test]
-    fn an_attribute_is_set_where_it_is() {
+    fn set_updates_only_existing_attributes() {
         let text = "<primitive id='a' class='ocf'><instance_attributes id='s'>\
             <nvpair id='p' name='ip' value='1'/></instance_attributes></primitive>";
         let mut element = xml::parse(text.as_bytes(), &Limits::CIB).expect("well-formed");

@@ -1,4 +1,5 @@
-//! What of the kept transitions is shown: one of them, two compared, what was done with a resource or a node.
+//! `crm history` subcommands: show or compare saved transitions, or list the actions for a resource
+//! or node.
 
 use regex::Regex;
 
@@ -22,7 +23,7 @@ use crate::{
     xml::Element,
 };
 
-/// Run one of them.
+/// Runs a `crm history` subcommand.
 pub(crate) fn run(shell: &mut Shell, past: Past) -> Result<(), Failure> {
     match past {
         Past::Transitions => history::list(shell, usize::MAX, false),
@@ -89,12 +90,12 @@ pub(crate) fn run(shell: &mut Shell, past: Past) -> Result<(), Failure> {
     }
 }
 
-/// One transition, in the crm shell's words.
+/// Runs `crm history transition` with crmsh's arguments.
 fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let (what, rest) = match words.as_slice() {
         [what @ ("log" | "save" | "tags" | "showdot"), rest @ ..] => (*what, rest),
-        // What crmsh shows of a transition besides its actions is in the same answer here.
+        // The explanation includes the details that crmsh shows besides the actions.
         rest => ("", rest),
     };
     let input = one(rest.first().map(|word| (*word).to_owned()))?;
@@ -132,7 +133,7 @@ fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     }
 }
 
-/// When the transition after this one began.
+/// Returns the start time of the following transition.
 fn next(input: &str) -> Option<i64> {
     let data = &Paths::from_env().data;
     let name = saved::meant(data, input)?;
@@ -142,7 +143,7 @@ fn next(input: &str) -> Option<i64> {
     next.cib.get("execution-date")?.parse().ok()
 }
 
-/// The input that is meant; the newest where none is named.
+/// Returns the named input, or else the newest.
 fn one(input: Option<String>) -> Result<String, Failure> {
     if let Some(input) = input {
         return Ok(input);
@@ -152,7 +153,7 @@ fn one(input: Option<String>) -> Result<String, Failure> {
     newest.ok_or_else(history::none_kept)
 }
 
-/// An input that was kept, or any CIB in a file.
+/// A saved scheduler input, or any CIB file.
 struct Kept {
     root: Element,
     time_s: i64,
@@ -182,17 +183,17 @@ fn cib_of(shell: &mut Shell, input: &str) -> Result<Cib, Failure> {
     }
 }
 
-/// How a transition is drawn.
+/// Output format of a transition graph.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
-    /// As a picture.
+    /// SVG image.
     Svg,
-    /// As Graphviz reads it.
+    /// Graphviz source.
     Dot,
 }
 
 impl Form {
-    /// The crm shell's words: what draws it, the file, the form of the file.
+    /// Parses crmsh's arguments: renderer, output file and format.
     pub(super) fn of(words: &[String]) -> Result<(Self, Option<&str>), Failure> {
         let (dot, rest) = match words.split_first() {
             Some((first, rest)) if first == "dot" => (true, rest),
@@ -212,7 +213,7 @@ impl Form {
     }
 }
 
-/// A kept transition as a picture (SVG).
+/// Renders a saved transition as SVG.
 pub(crate) fn svg(kept: saved::Saved) -> String {
     let kept = Kept::of(kept.cib);
     drawn(&kept.root, kept.time_s, Form::Svg)
@@ -230,7 +231,7 @@ fn drawn(root: &Element, now_s: i64, form: Form) -> String {
     }
 }
 
-/// The transition that begins with this CIB, drawn.
+/// Renders the transition computed from this CIB.
 pub(super) fn picture(
     shell: &mut Shell,
     root: &Element,
@@ -285,7 +286,8 @@ fn files(shell: &mut Shell, inputs: &[String]) -> Result<(), Failure> {
     shell.say(&lines.join("\n"))
 }
 
-/// What lasts as long as the shell is of no use where that ends at once.
+/// Rejects session settings outside an interactive or batch session, where they would have no
+/// effect.
 fn prompted(shell: &Shell) -> Result<(), Failure> {
     if shell.deferred {
         return Ok(());
@@ -325,7 +327,7 @@ fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// When a transition began.
+/// Returns the start time of a transition.
 pub(super) fn time_of(input: &str) -> Result<i64, Failure> {
     read(input).map(|kept| kept.time_s)
 }
@@ -335,7 +337,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_drawing_is_asked_for_as_in_the_crm_shell() {
+    fn parses_graph_arguments_like_crmsh() {
         let of = |text: &str| {
             let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
             Form::of(&words).map(|(form, file)| (form, file.map(str::to_owned)))

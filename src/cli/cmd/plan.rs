@@ -1,4 +1,4 @@
-//! What the cluster would do with a CIB, as `crm_simulate` tells it.
+//! Shows the transition for a CIB in `crm_simulate` format.
 
 use crate::{
     cli::{
@@ -10,17 +10,17 @@ use crate::{
     xml::Element,
 };
 
-/// Show what pending changes would lead to.
+/// Simulates the pending changes.
 pub(super) fn show(shell: &mut Shell) -> Result<(), Failure> {
     let root = shell.session()?.changed();
     shown(shell, root, Shown::Transition)
 }
 
-/// Show it of this CIB.
+/// Simulates this CIB.
 pub(super) fn shown(shell: &mut Shell, root: Element, what: Shown) -> Result<(), Failure> {
     match simulate::show(Source::Here(root), what, &mut shell.out, &mut shell.errors) {
         CrmExit::OK => Ok(()),
-        // It has said why.
+        // The error has already been printed.
         exit => Err(Failure::new(exit, "")),
     }
 }

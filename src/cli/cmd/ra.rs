@@ -1,4 +1,4 @@
-//! `crm ra`: which agents there are on this machine, and what they say of themselves.
+//! `crm ra`: lists the locally installed agents and shows their metadata.
 
 use crate::{
     cli::{
@@ -15,7 +15,7 @@ use crate::{
     xml::{self, Element, Limits},
 };
 
-/// Run one command of the level.
+/// Runs a `crm ra` subcommand.
 pub(crate) fn run(shell: &mut Shell, command: &Ra) -> Result<(), Failure> {
     match command {
         Ra::Classes => {
@@ -80,7 +80,7 @@ pub(crate) fn run(shell: &mut Shell, command: &Ra) -> Result<(), Failure> {
     }
 }
 
-/// An agent by its type alone is looked for among the OCF agents.
+/// Resolves a bare agent type to a full OCF agent name.
 fn full_name(agent: &str) -> Result<String, Failure> {
     if agent.contains(':') {
         return Ok(agent.to_owned());
@@ -100,7 +100,7 @@ fn full_name(agent: &str) -> Result<String, Failure> {
     }
 }
 
-/// An agent's description of itself, for people.
+/// Formats an agent's metadata as text.
 fn described(name: &str, root: &Element) -> String {
     let text = |owner: &Element, tag: &str| {
         let found = owner.child(tag).map(Element::text);
@@ -108,7 +108,7 @@ fn described(name: &str, root: &Element) -> String {
     };
     let mut short = text(root, "shortdesc");
     if short.is_empty() {
-        // Fence agents have it as an attribute.
+        // Fence agents give `shortdesc` as an attribute.
         root.get("shortdesc").unwrap_or(name).clone_into(&mut short);
     }
     let mut out = format!("{short} ({name})\n\n{}\n", text(root, "longdesc"));
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_agent_is_described_with_what_it_must_have() {
+    fn agent_info_shows_required_parameters_and_defaults() {
         let text = "<resource-agent name='x'><shortdesc>An x</shortdesc><longdesc>It is x.</longdesc>\
             <parameters><parameter name='ip' required='1'><shortdesc>address</shortdesc><content type='string'/>\
             </parameter><parameter name='n'><content type='integer' default='3'/></parameter></parameters>\

@@ -1,4 +1,4 @@
-//! `crm resource`: resources told to run, to stop, to be elsewhere.
+//! `crm resource`: starts, stops, moves and inspects resources.
 
 use crate::{
     cib::{Cib, config::constraint},
@@ -25,7 +25,7 @@ use crate::{
     xml::Element,
 };
 
-/// Run one command of the level.
+/// Runs a `crm resource` subcommand.
 pub fn run(shell: &mut Shell, command: Resource) -> Result<(), Failure> {
     match command {
         Resource::Status { ids } => status(shell, &ids),
@@ -57,7 +57,7 @@ pub fn run(shell: &mut Shell, command: Resource) -> Result<(), Failure> {
         Resource::Utilization { words } => pair(shell, Set::Utilization, &words),
         Resource::Operations { id, node } => operations(shell, id.as_deref(), node.as_deref()),
         Resource::Scores => {
-            // What each node is worth to each resource now.
+            // Show the current placement scores.
             let root = shell.access.deciding()?.into_root();
             super::plan::shown(shell, root, Shown::Scores)
         }
@@ -67,7 +67,7 @@ pub fn run(shell: &mut Shell, command: Resource) -> Result<(), Failure> {
     }
 }
 
-/// A meta attribute, set together.
+/// Sets a meta attribute on several resources at once.
 fn meta(shell: &mut Shell, ids: &[String], name: &str, value: &str) -> Result<(), Failure> {
     super::rivals::set_meta(shell, ids, name, value)
 }
@@ -134,7 +134,7 @@ fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Where a resource is to go or not to go, and for how long.
+/// Parses the node and lifetime of a move or ban.
 fn aim(shell: &mut Shell, cib: &Cib, words: &[String], prefer: bool) -> Result<Aim, Failure> {
     let mut aim = Aim {
         prefer,
@@ -175,7 +175,7 @@ fn relocate(shell: &mut Shell, id: &str, words: &[String], prefer: bool) -> Resu
     object::resource(cib.root(), id).ok_or_else(|| no_resource(cib.root(), id))?;
     let aim = aim(shell, &cib, words, prefer)?;
     let aimed = moves::relocate(&mut *shell.access, id, &aim, shell.force)?;
-    // By a file alone every node is away.
+    // In a CIB file, every node appears offline.
     if let Some(why) = aimed.waits.filter(|_| shell.access.live()) {
         shell.warn(&why);
     }
@@ -190,18 +190,18 @@ fn clear(shell: &mut Shell, id: &str, node: Option<&str>) -> Result<(), Failure>
     let cib = shell.cib()?;
     let known = node.and_then(|node| moves::node_named(&cib, node));
     let changed = moves::clear(&mut *shell.access, id, known.as_deref().or(node))?;
-    // What was wished about a node that has left can be taken back, too.
+    // Constraints for a node that has left the cluster can be cleared too.
     if let Some(node) = node.filter(|_| !changed && known.is_none()) {
         return Err(no_node(cib.root(), node));
     }
     shell.settle(changed)
 }
 
-/// What is recorded of what was done, of one resource or on one node.
+/// Prints the operation history, optionally for one resource or node.
 fn operations(shell: &mut Shell, id: Option<&str>, node: Option<&str>) -> Result<(), Failure> {
     let cib = shell.cib()?;
     let facts = facts_of(&cib);
-    // What is left of one that is not configured any more is shown, too.
+    // Orphaned resources are shown too.
     if let Some(id) = id.filter(|id| facts.rsc_named(id).is_none()) {
         let mut known = facts.history.iter().map(|entry| entry.recorded.id());
         if !known.any(|known| known == id) {
@@ -273,7 +273,7 @@ fn pair(shell: &mut Shell, set: Set, words: &[String]) -> Result<(), Failure> {
                 )),
             }
         }
-        // An empty one says nothing, and no agent reads it.
+        // An empty meta attribute has no effect, so delete it.
         [id, "set", name, ""] if set == Set::Meta => {
             shell.edit(|root| put_pair(root, set, id, name, None))
         }

@@ -1,5 +1,5 @@
-//! What speaks of the same as an attribute that is set: with `--force`, or where a person agrees, it goes; otherwise it is said
-//! what it holds back.
+//! Handles attributes that conflict with one being set. They are removed with `--force` or after
+//! confirmation; otherwise a warning explains their effect.
 
 use crate::{
     cli::{
@@ -10,7 +10,7 @@ use crate::{
     xml::Element,
 };
 
-/// Set a meta attribute of resources, and have it hold.
+/// Sets a meta attribute on resources and handles conflicting attributes.
 pub(super) fn set_meta(
     shell: &mut Shell,
     ids: &[String],
@@ -29,7 +29,7 @@ pub(super) fn set_meta(
     shell.settle(put.changed)
 }
 
-/// The attributes beside it that are to go, too.
+/// Returns the conflicting attributes to remove.
 pub(super) fn given_up(
     shell: &mut Shell,
     root: &Element,

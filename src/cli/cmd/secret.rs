@@ -1,5 +1,5 @@
-//! `crm resource secret`: a parameter's value in a file that only root may read, and `lrm://` in its place in the CIB.
-//! // rules/cluster §14.4
+//! `crm resource secret`: stores a parameter's value in a file readable only by root, and `lrm://`
+//! in its place in the CIB. // rules/cluster §14.4
 
 use std::path::{Path, PathBuf};
 
@@ -24,7 +24,7 @@ use crate::{
     xml::digest,
 };
 
-/// Run one command about a secret.
+/// Runs a `crm resource secret` subcommand.
 pub(crate) fn run(shell: &mut Shell, secret: &args::Secret) -> Result<(), Failure> {
     let folder = agents::place().secrets;
     let (id, param) = (secret.id.as_str(), secret.param.as_str());
@@ -106,7 +106,7 @@ fn refer(shell: &mut Shell, id: &str, param: &str) -> Result<(), Failure> {
     shell.edit(|root| put_pair(root, Set::Params, id, param, Some(REFERENCE)))
 }
 
-/// The value is on all nodes that are there before anything is started with it.
+/// Distributes the value to all online nodes before any resource is started with it.
 fn keep(shell: &mut Shell, file: &File, value: &str) -> Result<(), Failure> {
     let secret = Secret {
         rsc: file.rsc.clone(),
@@ -162,7 +162,7 @@ fn keep(shell: &mut Shell, file: &File, value: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Where the cluster does not bring it.
+/// Asks the operator to copy the secret to nodes that the cluster does not distribute it to.
 fn by_hand(shell: &mut Shell, file: &File, nodes: &[String]) {
     if !nodes.is_empty() {
         shell.warn(&format!(
@@ -173,7 +173,7 @@ fn by_hand(shell: &mut Shell, file: &File, nodes: &[String]) {
     }
 }
 
-/// Have it forgotten wherever it is. Who is away has a file that nobody asks for.
+/// Deletes the secret on all reachable nodes. Offline nodes keep an unused file.
 fn forget(shell: &mut Shell, file: &File) -> Result<(), Failure> {
     if !shell.access.live() {
         return secrets::remove(&file.folder, &file.rsc, &file.param).map_err(|error| {
@@ -194,12 +194,12 @@ fn forget(shell: &mut Shell, file: &File) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Ask the daemons of all members.
+/// Sends a request to the daemons of all members.
 fn everywhere(shell: &mut Shell, ask: SecretAsk) -> Result<Vec<SecretTold>, Failure> {
     question(&mut *shell.access, ask)
 }
 
-/// A secret of this machine.
+/// A secret stored on this host.
 struct File {
     folder: PathBuf,
     rsc: String,
@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_as_the_executor_reads_it() {
+    fn executor_reads_stored_secret() {
         let folder = tempfile::tempdir().expect("a folder");
         let file = File::of(folder.path(), "db", "pw");
         let secret = Secret {

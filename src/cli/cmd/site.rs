@@ -2,7 +2,7 @@
 
 use crate::cli::{admin::ticket, args::Site, failure::Failure, shell::Shell};
 
-/// Run one command of the level.
+/// Runs a `crm site` subcommand.
 pub(crate) fn run(shell: &mut Shell, command: &Site) -> Result<(), Failure> {
     let Site::Ticket { what, ticket: id } = command;
     let change = |name: &str, value: Option<&str>| (name.to_owned(), value.map(str::to_owned));

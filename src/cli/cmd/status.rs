@@ -1,4 +1,4 @@
-//! `crm status`: what runs where and what is wrong, once, as JSON, or live.
+//! `crm status`: shows resources, nodes and problems, once, as JSON or continuously.
 
 use std::{
     io::{IsTerminal, Write},
@@ -40,7 +40,7 @@ use crate::{
     terms::DateTime,
 };
 
-/// Show it.
+/// Runs `crm status`.
 pub fn run(shell: &mut Shell, status: &Status) -> Result<(), Failure> {
     if status.live && std::io::stdout().is_terminal() && !status.json {
         return live(shell, status);
@@ -61,7 +61,8 @@ pub fn run(shell: &mut Shell, status: &Status) -> Result<(), Failure> {
     shell.show(&text)
 }
 
-/// Forms that this page does not have, and that of crm_mon has; none where this one has all.
+/// Returns `crm_mon` display options if the arguments ask for output that only `crm_mon`
+/// implements.
 fn by_sections(status: &Status) -> Option<Look> {
     use StatusWord as Word;
     let only_there = [
@@ -115,7 +116,7 @@ fn by_sections(status: &Status) -> Option<Look> {
     Some(look)
 }
 
-/// All of it, for programs.
+/// Returns the full status as JSON.
 pub(crate) fn value(access: &mut dyn Access) -> Result<Value, Failure> {
     let (cib, cluster) = access.whole()?;
     let wishes = wishes(access, &cib);
@@ -148,7 +149,7 @@ fn text(shell: &mut Shell, status: &Status) -> Result<String, Failure> {
     Ok(text)
 }
 
-/// The page of text.
+/// Formats the status as text.
 pub(crate) fn page(
     cib: &Cib,
     facts: &Facts,
@@ -203,7 +204,7 @@ pub(crate) fn page(
     page.into_text()
 }
 
-/// What ends each node before others take over what it ran.
+/// Lists how each node is stopped before its resources are recovered.
 fn protection(cib: &Cib, facts: &Facts) -> Entry {
     let lines = show::protections(cib, facts).into_iter().map(|one| {
         let proof = one.proof.map(|proof| format!(" (lost; proof: {proof})"));
@@ -213,7 +214,7 @@ fn protection(cib: &Cib, facts: &Facts) -> Entry {
     Entry::List("Protection of Nodes".into(), lines.collect())
 }
 
-/// How this node reaches the others.
+/// Lists the network paths from this node to the others.
 fn paths(cluster: &ClusterStatus) -> Entry {
     let lines = cluster.links.iter().map(|link| {
         let member = cluster.members.iter().find(|it| it.id == link.node);
@@ -303,7 +304,8 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
     lines
 }
 
-/// That the disk of the node that was asked gets nothing done. The others cannot know that; `crm doctor` asks them all.
+/// Reports a hung disk on the queried node. Other nodes cannot detect it; `crm doctor` queries all
+/// of them.
 fn hanging_disk(cluster: &ClusterStatus) -> Option<String> {
     let busy_ms = cluster.more["disk_busy_ms"].as_u64()?;
     (busy_ms > DISK_HANGS_MS).then(|| {
@@ -312,7 +314,7 @@ fn hanging_disk(cluster: &ClusterStatus) -> Option<String> {
     })
 }
 
-/// That hardly anything is left on that disk.
+/// Reports a nearly full disk on the queried node.
 fn full_disk(cluster: &ClusterStatus) -> Option<String> {
     let free = cluster.more["disk_free_mib"].as_u64()?;
     (free < DISK_FULL_MIB).then(|| {
@@ -322,7 +324,8 @@ fn full_disk(cluster: &ClusterStatus) -> Option<String> {
     })
 }
 
-/// What the coordinator does again and again, if it is the node that was asked; `crm doctor` asks them all.
+/// Reports actions that repeat without effect, if the queried node is the coordinator; `crm doctor`
+/// queries all nodes.
 fn in_vain(cluster: &ClusterStatus) -> Option<String> {
     const SHOWN: usize = 3;
     let all = cluster.more["coordinator"]["in_vain"].as_array()?;
@@ -340,7 +343,8 @@ fn in_vain(cluster: &ClusterStatus) -> Option<String> {
     })
 }
 
-/// `Votes: n1 n2 w1 (witness); learns: n3`. Who votes now, not who is meant to.
+/// Formats the current voters, which may differ from the configured roles:
+/// `Votes: n1, n2, w1 (witness); learners: n3`.
 fn votes(cluster: &ClusterStatus) -> String {
     let now = cluster.more["voters"].as_array();
     let does = |member: &Member| match now {
@@ -369,7 +373,8 @@ fn votes(cluster: &ClusterStatus) -> String {
     }
 }
 
-/// `Protection: fencing (n1, n2), nothing (n3)`: what makes sure that a lost node runs nothing any more.
+/// Summarizes what guarantees that a lost node has stopped its resources:
+/// `Protection: fencing (n1, n2), nothing (n3)`.
 fn protected(cib: &Cib, facts: &Facts) -> Option<String> {
     let all = show::protections(cib, facts);
     let kinds = ["fencing", "watchdog", "lease", "nothing", "unknown"];
@@ -401,7 +406,7 @@ fn on_trial(trial: &TrialNote) -> String {
     )
 }
 
-/// The same as one JSON value; its shape is stable.
+/// Formats the status as JSON. The schema is stable.
 pub(crate) fn as_json(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Value {
     let protections = show::protections(cib, facts);
     let protection = |name: &str| {
@@ -517,11 +522,11 @@ fn resource(facts: &Facts, rsc: RscIdx) -> Value {
     value
 }
 
-/// Repaint whenever something changed; ends with `q` or Ctrl-C.
+/// Redraws the status whenever it changes, until `q` or Ctrl-C.
 fn live(shell: &mut Shell, status: &Status) -> Result<(), Failure> {
     let mut shown = String::new();
     let keyboard = Keyboard::open();
-    // Who types nowhere can press Ctrl-C all the same.
+    // Ctrl-C must work even without keyboard input.
     let waiting = (!keyboard.is_there()).then(Waiting::begin);
     let pause = Duration::from_secs_f64(status.interval.clamp(0.1, 3600.0));
     loop {
@@ -558,7 +563,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_that_hangs_is_named() {
+    fn reports_hung_and_full_disk() {
         let of = |busy_ms: u64| {
             hanging_disk(&ClusterStatus {
                 more: json!({ "disk_busy_ms": busy_ms }),
@@ -583,7 +588,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_done_in_vain_is_named() {
+    fn reports_actions_repeating_without_effect() {
         let of = |deeds: &[&str]| {
             in_vain(&ClusterStatus {
                 more: json!({ "coordinator": { "in_vain": deeds } }),

@@ -1,4 +1,4 @@
-//! `crm resource trace` and `untrace`: an agent writes what it does, for the operations that are named.
+//! `crm resource trace` and `untrace`: enables or disables agent tracing for selected operations.
 
 use crate::{
     cli::{
@@ -11,10 +11,10 @@ use crate::{
     xml::Element,
 };
 
-/// Operations that a resource has without being told.
+/// Operations traced by default.
 const USUAL: [&str; 3] = ["start", "stop", "monitor"];
 
-/// All that a cluster calls an agent for.
+/// All operations that the cluster invokes on an agent.
 const CALLED: [&str; 9] = [
     "start",
     "stop",
@@ -27,7 +27,7 @@ const CALLED: [&str; 9] = [
     "reload-agent",
 ];
 
-/// Begin it, or end it.
+/// Enables or disables tracing.
 pub(crate) fn run(shell: &mut Shell, trace: &Trace, on: bool) -> Result<(), Failure> {
     let trace = &in_full(trace);
     let id = trace.id.as_str();
@@ -62,7 +62,7 @@ pub(crate) fn run(shell: &mut Shell, trace: &Trace, on: bool) -> Result<(), Fail
     Ok(())
 }
 
-/// A probe is a monitor that is run once.
+/// Expands `probe` to a monitor with interval 0.
 fn in_full(trace: &Trace) -> Trace {
     let mut trace = trace.clone();
     if trace.op.as_deref() == Some("probe") {
@@ -72,7 +72,7 @@ fn in_full(trace: &Trace) -> Trace {
     trace
 }
 
-/// What is neither usual nor configured is never called.
+/// Rejects an operation that is neither standard nor configured, since it would never run.
 fn knows(element: &Element, id: &str, trace: &Trace) -> Result<(), Failure> {
     let Some(name) = trace.op.as_deref() else {
         return Ok(());
@@ -90,8 +90,8 @@ fn knows(element: &Element, id: &str, trace: &Trace) -> Result<(), Failure> {
     )
 }
 
-/// The operations that a template lends, as the resource would have them for itself. Of those it has any of its own for, the template's
-/// do not count.
+/// Returns copies of the template's operations, with ids for this resource. A resource's own
+/// operation overrides all template operations of the same kind.
 fn lent(root: &Element, element: &Element) -> Vec<Element> {
     fn own_ids(element: &mut Element, id: &str) {
         if let Some(old) = element.id().map(str::to_owned) {
@@ -116,7 +116,7 @@ fn lent(root: &Element, element: &Element) -> Vec<Element> {
     lent
 }
 
-/// Of operations that are the same in this, a resource's own count, and not its template's.
+/// Returns the key by which a resource's operation overrides a template's.
 fn kind(op: &Element) -> (String, String) {
     let role = op.get("role").unwrap_or_default().to_ascii_lowercase();
     let plain = matches!(role.as_str(), "" | "started" | "unpromoted" | "slave");
@@ -124,7 +124,7 @@ fn kind(op: &Element) -> (String, String) {
     (name, if plain { String::new() } else { role })
 }
 
-/// Set or take away the parameters; how many operations it was.
+/// Adds or removes the trace parameters. Returns the number of operations affected.
 fn mark(element: &mut Element, id: &str, trace: &Trace, on: bool, lent: &[Element]) -> usize {
     let interval_ms = trace
         .interval
@@ -152,7 +152,7 @@ fn mark(element: &mut Element, id: &str, trace: &Trace, on: bool, lent: &[Elemen
             let there = operations
                 .children()
                 .any(|op| op.get("name") == Some(name) && fits(op));
-            // A recurring operation that is not configured does not run, and so is not traced.
+            // An unconfigured recurring operation does not run, so it is not traced.
             if !there && (name != "monitor" || trace.op.is_some()) {
                 let interval = trace.interval.as_deref().unwrap_or("0");
                 operations.push(
@@ -189,7 +189,7 @@ fn mark(element: &mut Element, id: &str, trace: &Trace, on: bool, lent: &[Elemen
         }
         found += usize::from(had || on);
     }
-    // What was only made to be traced goes with it.
+    // Remove operations that were added only for tracing.
     if !on {
         operations.retain_children(|op| {
             let bare = op.children().next().is_none() && !op.has("timeout");
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_traced_is_as_it_was_before() {
+    fn untrace_restores_original_configuration() {
         let trace = Trace {
             id: "a".into(),
             op: None,
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn times_of_a_template_go_on_while_its_resource_is_traced() {
+    fn tracing_preserves_template_operations() {
         let text = "<cib><configuration><resources><template id='t' class='ocf' provider='x' type='y'><operations>\
             <op id='t-start' name='start' interval='0' timeout='300s'/><op id='t-10' name='monitor' interval='10s'/>\
             <op id='t-20' name='monitor' interval='20s'/></operations></template><primitive id='a' template='t'/>\

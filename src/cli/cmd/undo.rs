@@ -1,5 +1,5 @@
-//! `crm undo`: the last change of the configuration is taken back. The history shows what was taken back before, so that saying
-//! it twice goes back twice.
+//! `crm undo`: reverts the last configuration change. Reverts are marked in the history, so running
+//! it twice goes back two changes.
 
 use crate::{
     cli::{
@@ -19,10 +19,10 @@ use crate::{
 
 use super::cib::back_to;
 
-/// How the history's comment on such a change begins; the number of what was taken back follows.
+/// Prefix of the history comment of a revert; followed by the number of the reverted change.
 const TAKES_BACK: &str = "takes back change ";
 
-/// Take the last change back.
+/// Reverts the last change.
 pub(crate) fn run(shell: &mut Shell, undo: &Undo) -> Result<(), Failure> {
     let all = entries(&mut *shell.access, AdminRequest::Log { last: usize::MAX })?;
     for change in regretted(&all) {
@@ -38,7 +38,7 @@ pub(crate) fn run(shell: &mut Shell, undo: &Undo) -> Result<(), Failure> {
         let now = shell.session()?.document.configuration().clone();
         let mut result = with_nodes_of(then.clone(), &now);
         agent_state::synchronize(&mut result, &now, &reverted);
-        // A trial that ended by itself, say: what it changed is gone already.
+        // Already reverted, for example by the automatic rollback of an unconfirmed change.
         if result == now {
             continue;
         }
@@ -64,7 +64,7 @@ fn nothing() -> Failure {
     .cure("crm cib log lists all changes; crm cib rollback NUMBER returns to any of them")
 }
 
-/// The change before this one.
+/// Returns the preceding history entry.
 fn before(shell: &mut Shell, change: &HistoryEntry) -> Result<HistoryEntry, Failure> {
     match change.number {
         0 | 1 => Err(nothing()),
@@ -72,8 +72,8 @@ fn before(shell: &mut Shell, change: &HistoryEntry) -> Result<HistoryEntry, Fail
     }
 }
 
-/// What people changed and nobody has taken back yet, the newest first. What the cluster does by itself, such as a node that
-/// joins, nobody regrets.
+/// Returns the user changes that have not been reverted, newest first. Changes made by the cluster
+/// itself, such as a node joining, are skipped.
 fn regretted(all: &[HistoryEntry]) -> impl Iterator<Item = &HistoryEntry> {
     let mut gone: Vec<u64> = Vec::new();
     all.iter().rev().filter(move |change| {
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_taken_back_is_not_taken_back_again() {
+    fn reverted_changes_are_not_reverted_again() {
         let change = |number: u64, comment: &str| HistoryEntry {
             number,
             index: number,

@@ -1,5 +1,5 @@
-//! A person's word that a machine is off. The cluster believes it, and starts what that machine ran elsewhere; so whoever gives
-//! it at a terminal hears what it is about first. Scripts have thought about it before.
+//! Manual confirmation that a node is off. The cluster trusts it and recovers the node's resources,
+//! so an interactive user is shown the consequences first. Scripts are not prompted.
 
 use crate::{
     cib::Cib,
@@ -19,27 +19,27 @@ use crate::{
     terms::CrmExit,
 };
 
-/// What the word is for.
+/// Purpose of the confirmation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum For {
-    /// So that what it ran is started elsewhere.
+    /// Recover the node's resources.
     Recovery,
-    /// So that the machine is no member any more, which has the same effect.
+    /// Remove the node from the cluster, which also recovers its resources.
     Removal,
 }
 
 /// The result of asking the operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Decision {
-    /// It was a dry run.
+    /// Dry run; do nothing.
     Stop,
-    /// Nobody was asked, or nothing had to be confirmed.
+    /// No prompt was shown, or no confirmation was needed.
     Proceed,
     /// The operator confirmed that a lost node is off.
     Confirmed,
 }
 
-/// Passes it on to the cluster.
+/// Sends the confirmation to the cluster.
 pub(crate) fn confirm(shell: &mut Shell, node: String, how: &Vouching) -> Result<(), Failure> {
     if shell.access.live() && decide(shell, &node, For::Recovery, how)? == Decision::Stop {
         return Ok(());
@@ -47,7 +47,7 @@ pub(crate) fn confirm(shell: &mut Shell, node: String, how: &Vouching) -> Result
     shell.pass(AdminRequest::Confirm { node })
 }
 
-/// Whether a member may be taken out of the cluster now: what a lost one ran is nobody's from then on, and started elsewhere.
+/// Whether a member may be removed now. Removing a lost member releases its resources for recovery.
 pub(crate) fn may_remove(shell: &mut Shell, node: &str, how: &Vouching) -> Result<bool, Failure> {
     let decision = decide(shell, node, For::Removal, how)?;
     if decision == Decision::Confirmed {
@@ -58,7 +58,7 @@ pub(crate) fn may_remove(shell: &mut Shell, node: &str, how: &Vouching) -> Resul
     Ok(decision != Decision::Stop)
 }
 
-/// Shows what one vouches for and what follows, and asks, where there is somebody to ask.
+/// Shows the meaning and consequences of the confirmation, and prompts an interactive user.
 fn decide(shell: &mut Shell, node: &str, what: For, how: &Vouching) -> Result<Decision, Failure> {
     let asks = how.ask || (shell.person && !how.yes && !shell.force && !how.dry_run);
     let confirms = how.yes && what == For::Removal;
@@ -71,14 +71,14 @@ fn decide(shell: &mut Shell, node: &str, what: For, how: &Vouching) -> Result<De
     }
     let (cib, status) = shell.access.whole()?;
     let facts = facts_of(&cib);
-    // What is not known here the daemon refuses, with the names of those that are.
+    // The daemon rejects an unknown node and lists the known ones.
     let Some(at) = facts.node_by_name(node) else {
         return Ok(unasked);
     };
     let text = match told(&cib, &facts, at, status.as_ref(), what) {
         Ok(text) => text,
         Err(known) => {
-            // Whoever takes a node out in its time has no question.
+            // Removing a node that is not lost needs no message.
             if how.dry_run || what == For::Recovery {
                 shell.say(&known)?;
             }
@@ -95,7 +95,7 @@ fn decide(shell: &mut Shell, node: &str, what: For, how: &Vouching) -> Result<De
     Err(Failure::new(CrmExit::ERROR, "nothing was done"))
 }
 
-/// What one vouches for and what follows; or, where nothing hangs on it, why not.
+/// Describes the confirmation and its consequences, or returns why none is needed.
 fn told(
     cib: &Cib,
     facts: &Facts,
@@ -131,7 +131,8 @@ fn told(
     Ok(text)
 }
 
-/// What the cluster does when the node counts as off, in the words of its plans. Not known to who may not read all of the CIB.
+/// Returns the actions that follow once the node is considered off; `None` if ACLs hide part of the
+/// CIB.
 fn follows(cib: &Cib, name: &str, status: Option<&ClusterStatus>) -> Option<Vec<String>> {
     if !crate::cli::access::hidden(cib).is_empty() {
         return None;
@@ -153,7 +154,7 @@ mod tests {
     use crate::xml::Limits;
 
     #[test]
-    fn who_vouches_hears_what_for_and_what_follows() {
+    fn confirmation_shows_warning_and_consequences() {
         let runs = |node: &str, rc: u8| {
             let task = if rc == 0 { "start" } else { "monitor" };
             format!(

@@ -1,4 +1,4 @@
-//! What `crm explain` says of small clusters.
+//! Tests of `crm explain` on small clusters.
 
 use std::fmt::Write as _;
 
@@ -6,15 +6,16 @@ use super::session_on;
 use crate::cli::saved;
 use crate::xml::{Limits, parse};
 
-/// Three nodes with a fence device on h1; where each resource was started, and where it is known not to run.
+/// A three-node cluster with a fence device on h1. Each resource in `running` is started on the
+/// given nodes and probed as stopped on the others.
 #[derive(Default)]
 struct Cluster<'a> {
     options: &'a str,
     resources: &'a str,
     constraints: &'a str,
-    /// In the configuration of h3.
+    /// XML for the configuration of h3.
     h3: &'a str,
-    /// In the status of h1.
+    /// XML for the status of h1.
     h1_transient: &'a str,
     h1_history: &'a str,
     lost: &'a str,
@@ -22,7 +23,7 @@ struct Cluster<'a> {
     running: &'a [(&'a str, &'a str)],
 }
 
-/// The digest of no parameters.
+/// Digest of an empty parameter set.
 const DIGEST: &str = "f2317cad3d54cec5d7d7aa7d0bf35cf8";
 
 impl Cluster<'_> {
@@ -120,7 +121,7 @@ fn the_smallest_score_that_moves_it_was_tried() {
     };
     let said = cluster.says(&["explain db"]);
     insta::assert_snapshot!(said);
-    // One less would not do.
+    // A score lower by one is not sufficient.
     let less = said
         .lines()
         .find(|line| line.contains("configure location db-on-h1"));
@@ -159,7 +160,7 @@ fn a_lost_node_and_what_follows() {
 }
 
 #[test]
-fn a_node_that_is_away() {
+fn explains_offline_node() {
     let cluster = Cluster {
         options: r#"<nvpair id="o-f" name="fencing-enabled" value="false"/>"#,
         resources: DB,
@@ -210,19 +211,19 @@ fn who_is_promoted_and_who_is_not() {
         ..Cluster::default()
     };
     let said = cluster.says(&["explain s-clone"]);
-    // What is in the clone is asked for by its own id, too.
+    // The cloned primitive's own id gives the same explanation.
     let inside = cluster.says(&["explain s"]);
     assert_eq!(inside.replace("explain s\n", "explain s-clone\n"), said);
     insta::assert_snapshot!(said);
 }
 
 #[test]
-fn without_a_fence_device_nothing_is_done_and_that_is_said() {
+fn explains_that_nothing_starts_without_fence_device() {
     let cluster = Cluster {
         resources: DB,
         ..Cluster::default()
     };
-    // What was the device is an ordinary resource now.
+    // Turn the fence device into an ordinary resource.
     let agent = r#"class="ocf" provider="systole" type="Dummy""#;
     let text = cluster.text().replace(r#"class="stonith" type="x""#, agent);
     let said = session_on(&text, &["explain db"]);
@@ -278,16 +279,16 @@ fn a_saved_transition_is_explained_as_it_was() {
     insta::assert_snapshot!(said.replace(&shown, "FILE"));
 }
 
-/// The first line of an answer, without the prompt.
+/// Returns the first line of output after the prompt.
 fn first(said: &str) -> &str {
     said.lines().nth(1).unwrap_or_default()
 }
 
-/// An operation of db that failed on h1, as its history has it.
+/// History entry of a failed monitor of db on h1.
 const FAILED: &str = r#"<lrm_rsc_op id="db_last_failure_0" operation_key="db_monitor_10000" operation="monitor" transition-key="2:1:0:u" transition-magic="0:1;2:1:0:u" call-id="2" rc-code="1" op-status="0" interval="10000" last-rc-change="1699999900"/>"#;
 
 #[test]
-fn the_first_line_says_what_the_plan_does() {
+fn first_line_states_planned_outcome() {
     let alone = |running| Cluster {
         resources: DB,
         no_quorum: true,
@@ -304,7 +305,7 @@ fn the_first_line_says_what_the_plan_does() {
 }
 
 #[test]
-fn the_root_is_told_and_not_the_neighbour() {
+fn reports_root_cause_rather_than_direct_dependency() {
     let stopped = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><meta_attributes id="db-m"><nvpair id="db-t" name="target-role" value="Stopped"/></meta_attributes></primitive>"#;
     let app = r#"<primitive id="app" class="ocf" provider="systole" type="Dummy"/>"#;
     let cluster = Cluster {
@@ -326,7 +327,7 @@ fn the_root_is_told_and_not_the_neighbour() {
 }
 
 #[test]
-fn a_group_moves_for_the_failure_of_its_last_member() {
+fn group_moves_when_last_member_fails() {
     let a = r#"<primitive id="a" class="ocf" provider="systole" type="Dummy"/>"#;
     let cluster = Cluster {
         resources: &format!(
@@ -341,7 +342,7 @@ fn a_group_moves_for_the_failure_of_its_last_member() {
     let said = cluster.says(&["explain a"]);
     let begin = "a runs on h1, and will be moved to h2: migration-threshold 1 is reached: db failed 3 times";
     assert!(first(&said).starts_with(begin), "{said}");
-    // The whole in one answer.
+    // The whole group is explained in one answer.
     let said = cluster.says(&["explain g"]);
     assert!(
         first(&said).starts_with("db runs on h1, but failed"),
@@ -355,7 +356,7 @@ fn a_group_moves_for_the_failure_of_its_last_member() {
 }
 
 #[test]
-fn what_it_depends_on_is_cured_too() {
+fn suggests_fixes_for_tickets_maintenance_and_health() {
     let ends = |cluster: &Cluster<'_>, why: &str, cure: &str| {
         let said = cluster.says(&["explain db"]);
         let line = first(&said);
@@ -398,7 +399,7 @@ fn what_it_depends_on_is_cured_too() {
 }
 
 #[test]
-fn too_little_room_is_told_with_what_is_needed_and_what_is_left() {
+fn reports_required_and_remaining_capacity() {
     let db = DB.replace(
         "<operations>",
         r#"<utilization id="db-u"><nvpair id="db-u1" name="memory" value="8"/></utilization><operations>"#,
@@ -417,7 +418,7 @@ fn too_little_room_is_told_with_what_is_needed_and_what_is_left() {
 }
 
 #[test]
-fn when_it_is_tried_again() {
+fn reports_failure_expiry_and_date_rules() {
     let expires = DB.replace(
         r#"value="3"/>"#,
         r#"value="3"/><nvpair id="db-ft" name="failure-timeout" value="10m"/>"#,
@@ -443,7 +444,7 @@ fn when_it_is_tried_again() {
 }
 
 #[test]
-fn a_clone_is_one_answer() {
+fn clone_is_explained_in_one_answer() {
     let cluster = Cluster {
         resources: r#"<clone id="s-clone"><primitive id="s" class="ocf" provider="systole" type="Dummy"/></clone>"#,
         h3: STANDBY,
@@ -460,7 +461,7 @@ fn a_clone_is_one_answer() {
 }
 
 #[test]
-fn what_other_nodes_say_of_it_is_behind_a_flag() {
+fn score_table_requires_scores_flag() {
     let cluster = Cluster {
         resources: DB,
         constraints: r#"<rsc_location id="near" rsc="db" node="h2" score="70"/>"#,
@@ -476,7 +477,7 @@ fn what_other_nodes_say_of_it_is_behind_a_flag() {
 }
 
 #[test]
-fn what_hides_behind_the_first_cause_is_ended_too() {
+fn suggests_fixes_for_masked_causes() {
     let stopped = |id: &str| {
         format!(
             r#"<primitive id="{id}" class="ocf" provider="systole" type="Dummy"><meta_attributes id="{id}-m"><nvpair id="{id}-t" name="target-role" value="Stopped"/></meta_attributes></primitive>"#
@@ -496,7 +497,7 @@ fn what_hides_behind_the_first_cause_is_ended_too() {
 }
 
 #[test]
-fn a_node_is_told_what_the_plan_does_there() {
+fn node_explanation_reflects_planned_actions() {
     let cluster = Cluster {
         resources: &format!("{DB}{WEB}"),
         no_quorum: true,
@@ -509,7 +510,7 @@ fn a_node_is_told_what_the_plan_does_there() {
 }
 
 #[test]
-fn an_instance_stops_for_what_is_so_on_its_own_node() {
+fn instance_stop_is_explained_by_its_own_node() {
     let cluster = Cluster {
         resources: r#"<clone id="s-clone"><primitive id="s" class="ocf" provider="systole" type="Dummy"/></clone>"#,
         h3: STANDBY,
@@ -526,7 +527,7 @@ fn an_instance_stops_for_what_is_so_on_its_own_node() {
 }
 
 #[test]
-fn too_little_room_has_a_cure() {
+fn suggests_raising_capacity() {
     let db = DB.replace(
         "<operations>",
         r#"<utilization id="db-u"><nvpair id="db-u1" name="memory" value="8"/></utilization><operations>"#,
@@ -553,7 +554,7 @@ fn too_little_room_has_a_cure() {
 }
 
 #[test]
-fn what_a_command_does_not_end_alone_is_told_with_what_comes_then() {
+fn partial_fix_reports_remaining_obstacle() {
     let stopped = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><meta_attributes id="db-m"><nvpair id="db-t" name="target-role" value="Stopped"/></meta_attributes></primitive>"#;
     let cluster = Cluster {
         resources: stopped,
@@ -572,7 +573,7 @@ fn what_a_command_does_not_end_alone_is_told_with_what_comes_then() {
 }
 
 #[test]
-fn whose_return_ends_it_is_told_where_no_command_does() {
+fn names_nodes_that_must_return_when_no_command_helps() {
     let cluster = Cluster {
         resources: DB,
         no_quorum: true,
@@ -589,7 +590,7 @@ fn whose_return_ends_it_is_told_where_no_command_does() {
 }
 
 #[test]
-fn a_failure_without_a_count_is_cleaned_up_in_a_file() {
+fn failure_without_fail_count_is_cleaned_up_in_file() {
     let cluster = Cluster {
         resources: &DB.replace(r#"name="monitor""#, r#"name="monitor" on-fail="block""#),
         h1_history: FAILED,
@@ -609,7 +610,7 @@ fn a_failure_without_a_count_is_cleaned_up_in_a_file() {
 }
 
 #[test]
-fn a_constraint_has_the_name_that_people_gave_it_and_a_rule_its_words() {
+fn shows_configured_constraint_ids_and_rule_expressions() {
     let set = r#"<rsc_colocation id="apart" score="-INFINITY"><resource_set id="apart-0"><resource_ref id="db"/><resource_ref id="web"/></resource_set></rsc_colocation>"#;
     let only = r##"<rsc_location id="only-h1" rsc="web"><rule id="r" score="-INFINITY"><expression id="e" attribute="#uname" operation="ne" value="h1"/></rule></rsc_location>"##;
     let cluster = Cluster {
@@ -630,7 +631,7 @@ fn a_constraint_has_the_name_that_people_gave_it_and_a_rule_its_words() {
 }
 
 #[test]
-fn what_runs_well_and_leaves_is_told_what_would_hold_it() {
+fn suggests_stickiness_when_healthy_resource_moves() {
     let cluster = Cluster {
         resources: &format!("{DB}{WEB}"),
         running: &[("db", "h1"), ("web", "h1")],
@@ -648,7 +649,7 @@ fn what_runs_well_and_leaves_is_told_what_would_hold_it() {
 }
 
 #[test]
-fn a_status_and_a_transition_tell_it_in_the_same_words() {
+fn status_and_transition_use_same_sentences() {
     let cluster = Cluster {
         resources: DB,
         constraints: r#"<rsc_location id="not-1" rsc="db" node="h1" score="-INFINITY"/><rsc_location id="not-2" rsc="db" node="h2" score="-INFINITY"/>"#,
@@ -676,7 +677,7 @@ fn a_status_and_a_transition_tell_it_in_the_same_words() {
 }
 
 #[test]
-fn a_transition_tells_what_was_wrong_in_it() {
+fn transition_explanation_lists_warnings() {
     let order = |id: &str, first: &str, then: &str| {
         format!(r#"<rsc_order id="{id}" first="{first}" then="{then}"/>"#)
     };

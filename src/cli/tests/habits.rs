@@ -1,4 +1,4 @@
-//! What people who know the crm shell expect of a command beside what it is told to do.
+//! Tests of side effects that crmsh users expect from commands.
 
 use super::session_on;
 
@@ -9,7 +9,7 @@ const CIB: &str = r#"<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9"
 <primitive id="c" class="ocf" provider="systole" type="Dummy"/></group></resources>
 <constraints/></configuration><status/></cib>"#;
 
-/// What the last line says after the others.
+/// Runs the commands and returns the output of the last one.
 fn last(lines: &[&str]) -> String {
     let all = session_on(CIB, lines);
     let said = all.rsplit("$ ").next().unwrap_or_default();
@@ -32,17 +32,17 @@ fn a_member_that_was_stopped_on_purpose_stays_stopped() {
         show,
     ];
     assert!(last(&again).contains("target-role=Stopped"));
-    // A stop is for all of them.
+    // Stopping a group overrides all its members.
     let stopped = last(&["resource start b", "resource stop g", show]);
     assert!(!stopped.contains("target-role"), "{stopped}");
-    // So is what is said of a clone: it has one member.
+    // A clone's setting also overrides that of its only member.
     let clone = ["resource stop a", "configure clone as a"];
     let clone = last(&[clone[0], clone[1], "resource start as", "configure show a"]);
     assert!(!clone.contains("target-role"), "{clone}");
 }
 
 #[test]
-fn what_speaks_of_the_same_goes_or_is_told() {
+fn conflicting_attributes_are_removed_or_reported() {
     let on = "resource maintenance a on";
     let told = last(&[on, "resource manage a"]);
     assert!(told.contains("a stays left alone"), "{told}");
@@ -72,7 +72,7 @@ fn what_speaks_of_the_same_goes_or_is_told() {
 }
 
 #[test]
-fn what_runs_elsewhere_is_no_matter_of_a_nodes_maintenance() {
+fn node_maintenance_ignores_resources_on_other_nodes() {
     let state = |id: &str, inside: &str| {
         format!(
             "<node_state id='{id}' uname='n{id}' in_ccm='true' crmd='online' join='member' expected='member'>\
@@ -97,7 +97,7 @@ fn what_runs_elsewhere_is_no_matter_of_a_nodes_maintenance() {
 }
 
 #[test]
-fn what_is_taken_out_of_a_text_is_gone() {
+fn objects_removed_by_filter_are_deleted() {
     let take = |what: &str| format!("configure filter sed\t/{what}/d a b l t u");
     let before = [
         "configure location l a 100: n1",
@@ -123,7 +123,7 @@ fn what_is_taken_out_of_a_text_is_gone() {
         !left.contains("primitive b ") && left.contains("group g c"),
         "{left}"
     );
-    // A template can go only after who uses it.
+    // A template can be deleted only after the resources that use it.
     let (said, left) = after("t");
     assert!(!left.contains("rsc_template"), "{said}{left}");
     let (said, left) = after("rsc_template");
@@ -134,7 +134,7 @@ fn what_is_taken_out_of_a_text_is_gone() {
 }
 
 #[test]
-fn objects_are_selected_by_more_than_one_mark() {
+fn selectors_combine_with_and_and_or() {
     let tag = "configure tag shop: a b";
     let names = |words: &str| {
         let said = last(&[tag, &format!("configure show {words}")]);
@@ -149,7 +149,7 @@ fn objects_are_selected_by_more_than_one_mark() {
 }
 
 #[test]
-fn commands_have_their_older_names() {
+fn legacy_command_aliases_work() {
     let nodes = last(&["node list"]);
     assert!(nodes.contains("n1") && nodes.contains("n2"), "{nodes}");
     let made = last(&["configure master ms-a a", "configure show ms-a"]);
@@ -180,7 +180,7 @@ fn a_probe_is_traced_as_a_monitor_that_runs_once() {
 }
 
 #[test]
-fn what_needs_corosync_is_refused_with_the_reason() {
+fn resources_that_need_corosync_are_rejected_with_reason() {
     for wrong in [
         "configure primitive dlm ocf:pacemaker:controld",
         "configure primitive dlm systemd:dlm",

@@ -1,4 +1,4 @@
-//! Words that the crm shell has beside those of the configuration.
+//! Tests of crm shell commands other than configuration statements.
 
 use super::session_on;
 
@@ -14,7 +14,7 @@ fn said(lines: &[&str]) -> String {
 }
 
 #[test]
-fn an_operation_is_traced_and_not_any_more() {
+fn traces_and_untraces_operation() {
     let on = said(&["resource trace a monitor", "configure show a"]);
     assert!(on.contains("trace_ra=1"), "{on}");
     let off = said(&[
@@ -32,7 +32,7 @@ fn an_operation_is_traced_and_not_any_more() {
 }
 
 #[test]
-fn one_thing_is_set_where_it_is() {
+fn set_and_monitor_change_single_values() {
     let set = said(&[
         "configure set a.delay 7",
         "configure set a.monitor.timeout 21s",
@@ -52,7 +52,7 @@ fn one_thing_is_set_where_it_is() {
 }
 
 #[test]
-fn options_are_told_with_their_defaults() {
+fn get_property_falls_back_to_defaults() {
     let told = said(&[
         "configure get_property no-quorum-policy",
         "maintenance on",
@@ -69,7 +69,7 @@ fn options_are_told_with_their_defaults() {
 }
 
 #[test]
-fn a_program_rewrites_objects() {
+fn filter_rewrites_objects() {
     let told = said(&["configure filter cat a", "configure show a"]);
     assert!(told.contains("delay=1"), "{told}");
     let told = said(&["configure filter false a", "configure show a"]);
@@ -80,7 +80,7 @@ fn a_program_rewrites_objects() {
 }
 
 #[test]
-fn what_means_nothing_here_is_answered_with_what_does() {
+fn unsupported_commands_name_an_alternative() {
     for (line, cure) in [
         ("corosync show", "crm cluster status"),
         ("cluster start", "systemctl start"),
@@ -97,13 +97,13 @@ fn what_means_nothing_here_is_answered_with_what_does() {
 }
 
 #[test]
-fn plans_are_drawn_and_scores_told() {
+fn shows_graph_and_scores() {
     let told = said(&["configure graph", "resource scores"]);
     assert!(told.contains("<svg") && told.contains("a"), "{told}");
 }
 
 #[test]
-fn a_multi_state_resource_is_what_todays_schema_calls_it() {
+fn ms_creates_promotable_clone() {
     let made = said(&["configure ms m a", "configure show m", "resource promote m"]);
     assert!(made.contains("clone m a"), "{made}");
     assert!(
@@ -116,7 +116,7 @@ fn a_multi_state_resource_is_what_todays_schema_calls_it() {
 }
 
 #[test]
-fn what_can_hardly_be_meant_is_told() {
+fn reports_likely_mistakes() {
     let traced = said(&["resource trace a junk", "configure show a"]);
     assert!(
         traced.contains("a has no operation \"junk\"") && !traced.contains("trace_ra"),

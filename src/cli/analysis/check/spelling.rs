@@ -1,9 +1,9 @@
-//! Names that the cluster reads itself, and somebody wrote in another way: meta attributes, operations, parameters of the
-//! fencer. Only what is close to a known name is told of, as people, rules and agents may have names of their own.
+//! Detects misspelt meta attributes, operation names and fencer parameters. Only names close to a
+//! known one are reported, because users, rules and agents may define their own.
 
 use crate::{cib::config::device, cli::admin::object::is_resource, language::meant, xml::Element};
 
-/// Meta attributes of resources, of clones and of what they were called before.
+/// Meta attributes of resources and clones, including legacy names.
 pub(crate) const META: &[&str] = &[
     "allow-migrate",
     "allow-unhealthy-nodes",
@@ -38,12 +38,12 @@ pub(crate) const META: &[&str] = &[
     "target-role",
 ];
 
-/// What is done with resources, and with fence devices.
+/// Operations on resources and fence devices.
 const OPERATIONS: &[&str] = &[
     "demote",
     "list",
     "meta-data",
-    // Both parts of a migration, where one has no operation of its own. // rules/input §16.1
+    // Applies to either migration step that has no operation of its own. // rules/input §16.1
     "migrate",
     "migrate_from",
     "migrate_to",
@@ -61,16 +61,16 @@ const OPERATIONS: &[&str] = &[
     "validate-all",
 ];
 
-/// A name that nobody reads.
+/// A misspelt name, which the cluster ignores.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Misspelt {
-    /// The resource, or the set of defaults.
+    /// Id of the resource or defaults set.
     pub(crate) object: String,
-    /// What is wrong, and what was probably meant.
+    /// Description of the problem, with the suggested name.
     pub(crate) text: String,
 }
 
-/// All of them in what has changed.
+/// Returns the misspelt names in the changed elements.
 pub(crate) fn misspelt(
     configuration: &Element,
     changed: &dyn Fn(&Element) -> bool,
@@ -90,7 +90,7 @@ fn below(owner: &Element, changed: &dyn Fn(&Element) -> bool, found: &mut Vec<Mi
             below(child, changed, found);
             continue;
         }
-        // A list of operations has no id by which it could be known again.
+        // An `operations` element has no id to compare by.
         let list = child.is("operations");
         if !list && !changed(child) {
             continue;
@@ -133,7 +133,7 @@ fn operation(name: &str) -> Option<String> {
     ))
 }
 
-/// A name that nobody knows, with the known one that it is close to.
+/// Returns the closest known name if `name` is unknown.
 fn other<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
     match known.contains(&name) {
         true => None,
@@ -146,7 +146,7 @@ fn fencer(name: &str) -> Option<String> {
     if !name.starts_with("pcmk_") || known.contains(&name) {
         return None;
     }
-    // Any action of an agent has these.
+    // These suffixes are valid for any agent action.
     let of_action = ["_action", "_timeout", "_retries"];
     let cure = match meant(name, known) {
         Some(meant) => format!(" (did you mean {meant:?}?)"),
@@ -162,7 +162,7 @@ mod tests {
     use crate::xml::{Limits, parse};
 
     #[test]
-    fn what_the_cluster_reads_itself_is_spelled_as_it_reads_it() {
+    fn reports_misspelt_names_with_suggestions() {
         let pairs = |names: &[&str]| -> String {
             let pair = |name: &&str| format!("<nvpair id='{name}' name='{name}' value='1'/>");
             names.iter().map(pair).collect()
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn every_meta_attribute_that_is_told_of_is_known() {
+    fn listed_meta_attributes_are_accepted() {
         for name in META {
             assert_eq!(meta(name), None);
         }

@@ -1,4 +1,5 @@
-//! Virtual servers and VRRP speakers: what their nodes say of them, and what their words lead to. // spec keepalived §9.6
+//! Checks of virtual servers and VRRP speakers, based on their configuration and reported status.
+//! // spec keepalived §9.6
 
 use std::collections::BTreeMap;
 
@@ -11,17 +12,17 @@ use crate::{
     vrrp::story::Story,
 };
 
-/// Who has heard nobody for so long may be alone for good.
+/// Seconds without adverts after which a speaker may be the only router left.
 const ALONE_S: i64 = 86_400;
 
-/// All of them.
+/// Returns all findings of this module.
 pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
     let facts = patient.facts;
     let mut found = Vec::new();
     let mut seen = Vec::new();
     for rsc in facts.rscs.indexes() {
         let it = &facts.rscs[rsc];
-        // Instances of a clone are told of together.
+        // Report a clone once, not per instance.
         if it.flags.removed || seen.contains(&&it.xml_id) {
             continue;
         }
@@ -40,7 +41,7 @@ pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// Checks that wait longer for an answer than for their next turn.
+/// Reports health checks whose timeout exceeds their interval.
 fn slow(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
     let id = facts.rscs[rsc].xml_id.as_str();
     let params = facts.params(rsc, None);
@@ -81,7 +82,7 @@ fn waits_ms(check: &Check) -> u64 {
     }
 }
 
-/// What nodes do otherwise than written; those that are alike together.
+/// Reports nodes that cannot apply the configuration as written, grouped by problem.
 fn unfit(facts: &Facts, id: &str) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut off: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -128,7 +129,7 @@ fn unfit(facts: &Facts, id: &str) -> Vec<Finding> {
     found
 }
 
-/// What a speaker hears, or does not.
+/// Reports problems with the adverts that a VRRP speaker receives or misses.
 fn speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
     let finding = |severity, kind, what: String, why, command: String| Finding {
         severity,

@@ -1,10 +1,10 @@
-//! Services whose failover waits long for a stop budget.
+//! Reports services whose failover is delayed by a long stop budget.
 
 use super::{Finding, Patient, Severity};
 use crate::cli::analysis::takeover::{self, Wait};
 use crate::terms::span::readable;
 
-/// A watchdog with a common timeout ends the wait at about this time.
+/// Approximate failover delay with a watchdog that has a typical timeout.
 const WITH_WATCHDOG_MS: u64 = 15_000;
 
 pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {

@@ -1,4 +1,5 @@
-//! What configuration and status alone tell: safety that is off, what was left behind, what would be lost with one node.
+//! Checks based on the CIB alone: disabled safety features, leftover constraints and single points
+//! of failure.
 
 use super::{Finding, Patient, Severity};
 use crate::{
@@ -16,7 +17,7 @@ use crate::{
     xml::Element,
 };
 
-/// All of them.
+/// Returns all findings of this module.
 pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
     let mut found = safety(patient);
     found.extend(left_behind(patient));
@@ -28,7 +29,7 @@ pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// Nodes of the cluster itself.
+/// Returns the names of the cluster nodes, excluding remote and guest nodes.
 pub(super) fn nodes(patient: &Patient<'_>) -> Vec<String> {
     let facts = patient.facts;
     let own = facts
@@ -114,7 +115,7 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
         });
     }
     let forgotten = patient.facts.rscs.iter().filter(|rsc| {
-        // A node in maintenance and a failure that blocks have findings of their own.
+        // Nodes in maintenance and blocking failures are reported separately.
         let mut on = rsc.active.iter();
         let with_node = on.any(|node| patient.facts.nodes[*node].maintenance);
         let alone = !rsc.flags.managed && !rsc.flags.blocked && !with_node;
@@ -153,7 +154,8 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// A node that is cut off kills what it can't stop in time. What can't be killed either goes on beside its successor.
+/// Reports resources that cannot be killed. An isolated node kills what it cannot stop in time;
+/// these would keep running alongside the recovered instance.
 fn survivors(patient: &Patient<'_>) -> Vec<Finding> {
     let primitives = patient.facts.rscs.iter().filter(|rsc| rsc.is_primitive());
     let outlives = primitives.filter(|rsc| {
@@ -173,7 +175,7 @@ fn survivors(patient: &Patient<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// Constraints that do nothing any more, or that move and ban left for good.
+/// Reports expired constraints and permanent ones left by `move` or `ban`.
 fn left_behind(patient: &Patient<'_>) -> Vec<Finding> {
     let root = patient.cib.root();
     let moves = Move::all(root, patient.now_s);
@@ -217,7 +219,8 @@ fn left_behind(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// Whether its time is over for good: a `date_spec` comes round again, and with `or` one open condition is enough.
+/// Whether the rule has expired permanently. A `date_spec` recurs, and an `or` rule stays live
+/// while any condition does.
 fn is_over(part: &Element, now: DateTime) -> bool {
     const PARTS: [&str; 5] = [
         "rule",
@@ -238,7 +241,7 @@ fn is_over(part: &Element, now: DateTime) -> bool {
     }
 }
 
-/// What somebody wrote and the cluster does not read.
+/// Reports misspelt names, which the cluster ignores.
 fn misspelt(patient: &Patient<'_>) -> Vec<Finding> {
     let configuration = patient.cib.configuration().into_iter();
     let names = configuration.flat_map(|it| check::misspelt(it, &|_| true));
@@ -254,7 +257,7 @@ fn misspelt(patient: &Patient<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// What fails and nobody looks.
+/// Reports resources without a recurring monitor.
 fn monitors(patient: &Patient<'_>) -> Vec<Finding> {
     let mut seen = Vec::new();
     let mut found = Vec::new();
@@ -286,7 +289,7 @@ fn monitors(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// Failures that still count.
+/// Reports failures that have not been cleaned up.
 fn failures(patient: &Patient<'_>) -> Vec<Finding> {
     let facts = patient.facts;
     let mut found: Vec<Finding> = Vec::new();
@@ -309,7 +312,7 @@ fn failures(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// Resources that ran on one node only, as far as anybody remembers.
+/// Reports resources whose recorded history shows them running on only one node.
 fn failover(patient: &Patient<'_>) -> Vec<Finding> {
     let facts = patient.facts;
     let all = nodes(patient);
@@ -361,7 +364,7 @@ fn failover(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// What would be lost with one node.
+/// Reports services that would be lost if a single node failed.
 fn single_failures(patient: &Patient<'_>) -> Vec<Finding> {
     let facts = patient.facts;
     let votes = Votes::of(patient.cluster, facts);

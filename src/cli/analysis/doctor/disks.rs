@@ -1,4 +1,4 @@
-//! Nodes that are to be fenced by a shared disk, and whether they look at it.
+//! Checks that nodes fenced through SBD actually monitor their slot.
 
 use super::{Finding, Patient, Severity};
 use crate::{cli::show, coordinator, fencer, rpc::NodeReport};
@@ -9,7 +9,8 @@ pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// The device that would fence a node by a disk on which it does not obey its slot: that is refused.
+/// Returns the SBD fence device for `node` if the node does not monitor its slot. Fencing with that
+/// device would be rejected.
 pub(super) fn in_vain(patient: &Patient<'_>, node: &str) -> Option<String> {
     let states = patient.cib.status().into_iter();
     let mut states = states.flat_map(|status| status.children_named("node_state"));
@@ -59,7 +60,7 @@ fn unread_by(patient: &Patient<'_>, node: String) -> Option<Finding> {
     })
 }
 
-/// Disks that only Debian's `sbd` knows of.
+/// Reports disks that are configured only for Debian's `sbd`.
 fn left_behind(report: &NodeReport) -> Option<Finding> {
     let lines = report.sbd_defaults.as_ref()?;
     let node = &report.name;

@@ -1,4 +1,5 @@
-//! What only the machines can tell: votes, paths, clocks, agents, names, interfaces, certificates, guards.
+//! Checks based on node reports: votes, network paths, clocks, agents, host names, interfaces,
+//! certificates and guards.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +9,14 @@ use crate::{
     terms::{DateTime, span},
 };
 
-/// Clocks may differ by so much, in milliseconds.
+/// Maximum tolerated clock skew, in milliseconds.
 const SKEW_MS: i64 = 500;
-/// From here on rules and lifetimes are wrong by a time that people notice.
+/// Clock skew above which date rules and lifetimes are noticeably wrong.
 const BAD_SKEW_MS: i64 = 10_000;
-/// A certificate that ends sooner is told of, in seconds.
+/// Certificates that expire within this many seconds are reported.
 const SOON_S: i64 = 30 * 86_400;
 
-/// All of them.
+/// Returns all findings of this module.
 pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
     let mut found = votes(patient);
     found.extend(paths(patient));
@@ -36,7 +37,7 @@ pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// Names of machines that some of them do not know; those that miss the same are told of together.
+/// Reports host names that nodes cannot resolve. Nodes that miss the same names share one finding.
 fn names(heard: &[&NodeReport]) -> Vec<Finding> {
     let mut missing: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for node in heard.iter().filter(|node| !node.unresolved.is_empty()) {
@@ -104,7 +105,7 @@ fn paths(patient: &Patient<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     let (mut single, mut addresses) = (Vec::new(), Vec::new());
     for member in &cluster.members {
-        // A node that was asked and does not answer is told of with the reason.
+        // A queried node that did not respond is reported separately, with the reason.
         let asked = patient.nodes.iter().any(|it| member.name == *it.name);
         let path = cluster.paths.iter().find(|(id, _)| *id == member.id);
         let name = &member.name;
@@ -139,7 +140,7 @@ fn paths(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// Paths that are down although the node at their other end is there.
+/// Reports paths that are down while the peer is reachable by another path.
 fn lost_paths(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
     let members = patient.cluster.iter().flat_map(|cluster| &cluster.members);
     let names: BTreeMap<_, _> = members.map(|member| (member.id, &member.name)).collect();
@@ -171,7 +172,7 @@ fn lost_paths(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
     found
 }
 
-/// What one node says of itself.
+/// Checks the report of a single node.
 fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
     let name = &node.name;
     let finding = |severity, kind, what: String, why, command: String| Finding {
@@ -193,7 +194,7 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
     }
     let mut found = Vec::new();
     let ahead = node.ahead_ms.abs();
-    // What the question took is not known to better than its half.
+    // The measured offset is uncertain by half the round-trip time.
     let certain = ahead - i64::try_from(node.round_trip_ms / 2).unwrap_or(0);
     if certain > SKEW_MS {
         let (severity, how) = if certain > BAD_SKEW_MS {
@@ -277,7 +278,7 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
     found
 }
 
-/// Agents that are not everywhere, or not everywhere the same.
+/// Reports agents that are missing on some nodes or differ between nodes.
 fn agents(heard: &[&NodeReport]) -> Vec<Finding> {
     let mut by_agent: BTreeMap<&str, BTreeMap<Option<&str>, Vec<&str>>> = BTreeMap::new();
     for node in heard {
@@ -322,7 +323,8 @@ fn agents(heard: &[&NodeReport]) -> Vec<Finding> {
     found
 }
 
-/// All nodes apply the same writes to the same CIB. Where that came to something else, a program or a disk was wrong.
+/// Reports diverged CIBs. All nodes apply the same writes, so a difference indicates a bug or disk
+/// corruption.
 fn diverged(heard: &[&NodeReport]) -> Option<Finding> {
     let mut digests: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for node in heard {
@@ -341,7 +343,7 @@ fn diverged(heard: &[&NodeReport]) -> Option<Finding> {
     })
 }
 
-/// What should be alike on all nodes.
+/// Reports properties that should be equal on all nodes but differ.
 fn different(heard: &[&NodeReport]) -> Vec<Finding> {
     let mut found = Vec::from_iter(diverged(heard));
     let mut mtus: BTreeMap<u64, Vec<String>> = BTreeMap::new();

@@ -1,7 +1,8 @@
-//! What does no harm today and bites later.
-//! Enters: the CIB, what the daemon knows of members and paths, what each node says of itself.
-//! Leaves: findings, each with why it matters and what to type.
-//! May touch: nothing; pure.
+//! Health checks for `crm doctor`: latent problems that cause no failure yet.
+//!
+//! Inputs: the CIB, the daemon's view of members and network paths, and a report from each node.
+//! Outputs: findings, each with its consequence and a command that fixes it.
+//! Side effects: none; pure.
 
 mod balanced;
 mod budgets;
@@ -16,46 +17,46 @@ use crate::{
     rpc::{CheckupRequest, ClusterStatus, NodeReport},
 };
 
-/// How bad it is.
+/// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Severity {
-    /// It can cost a service.
+    /// Can cause a service outage.
     Danger,
-    /// It will surprise somebody.
+    /// Likely to cause unexpected behaviour.
     Warning,
-    /// Worth knowing.
+    /// Informational.
     Note,
 }
 
-/// Something that was found.
+/// A problem found by a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Finding {
-    /// How bad it is.
+    /// Severity of the problem.
     pub(crate) severity: Severity,
-    /// A word for programs.
+    /// Machine-readable identifier of the check.
     pub(crate) kind: &'static str,
-    /// What it is about: a resource, a node, an option.
+    /// The affected resource, node or option.
     pub(crate) object: String,
-    /// What.
+    /// Description of the problem.
     pub(crate) what: String,
-    /// Why it matters.
+    /// Consequence of the problem.
     pub(crate) why: &'static str,
-    /// What to type.
+    /// Suggested command.
     pub(crate) command: String,
 }
 
-/// All that is looked at.
+/// Input to the checks.
 pub(crate) struct Patient<'a> {
     pub(crate) cib: &'a Cib,
     pub(crate) facts: &'a Facts,
-    /// Nothing offline.
+    /// Cluster status; `None` when working on a file.
     pub(crate) cluster: Option<&'a ClusterStatus>,
-    /// What nodes say of themselves; nothing offline.
+    /// Node reports; empty when working on a file.
     pub(crate) nodes: &'a [NodeReport],
     pub(crate) now_s: i64,
 }
 
-/// The findings, the worst first.
+/// Runs all checks and returns the findings, most severe first.
 pub(crate) fn examine(patient: &Patient<'_>) -> Vec<Finding> {
     let mut found = config::findings(patient);
     found.extend(watchdog::findings(patient));
@@ -67,7 +68,7 @@ pub(crate) fn examine(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// What is asked of each node: what it has of all that the configuration names.
+/// Builds the request sent to each node, listing the agents and host names to check.
 pub(crate) fn request(facts: &Facts, cluster: &ClusterStatus) -> CheckupRequest {
     let agents = facts.rscs.iter().filter(|rsc| rsc.is_primitive());
     let mut agents: Vec<String> = agents.filter_map(agent).collect();
@@ -81,7 +82,7 @@ pub(crate) fn request(facts: &Facts, cluster: &ClusterStatus) -> CheckupRequest 
     }
 }
 
-/// The agent of a primitive, where it is a file.
+/// Returns the name of a primitive's agent, if the agent is a file.
 fn agent(rsc: &Rsc) -> Option<String> {
     let it = &rsc.agent;
     match (&*it.class, &it.provider) {

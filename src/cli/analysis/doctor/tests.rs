@@ -1,4 +1,4 @@
-//! Findings of small clusters.
+//! Tests of `crm doctor` findings on small clusters.
 
 use super::*;
 use crate::cli::admin::facts::facts_of;
@@ -63,7 +63,7 @@ fn report(name: &str) -> NodeReport {
 }
 
 #[test]
-fn what_the_configuration_lacks_and_what_was_left_in_it_is_found() {
+fn reports_unsafe_options_and_leftover_constraints() {
     let options = "<nvpair id='f' name='stonith-enabled' value='false'/>\
                    <nvpair id='q' name='no-quorum-policy' value='ignore'/>\
                    <nvpair id='p' name='enable-startup-probes' value='false'/>";
@@ -95,7 +95,7 @@ fn what_the_configuration_lacks_and_what_was_left_in_it_is_found() {
 }
 
 #[test]
-fn what_would_be_lost_with_a_node_and_what_never_moved_is_found() {
+fn reports_single_points_of_failure_and_untested_failover() {
     let options = "<nvpair id='f' name='stonith-enabled' value='false'/>";
     let dummy = |id: &str| {
         format!(
@@ -133,7 +133,7 @@ fn what_would_be_lost_with_a_node_and_what_never_moved_is_found() {
 }
 
 #[test]
-fn what_machines_say_is_compared() {
+fn reports_node_problems_and_differences_between_nodes() {
     let quiet = cib(
         "",
         "<primitive id='f' class='stonith' type='x'><operations><op id='m' name='monitor' interval='60s'/></operations></primitive>",
@@ -197,7 +197,7 @@ fn what_machines_say_is_compared() {
 }
 
 #[test]
-fn nodes_that_do_not_look_at_the_disk_which_fences_them_are_found() {
+fn reports_nodes_that_do_not_monitor_their_sbd_slot() {
     let device = "<primitive id='disk' class='stonith' type='fence_sbd'/>";
     let text = cib("", device, "").root().to_string().replace(
         "uname=\"n2\" in_ccm",
@@ -219,7 +219,7 @@ fn nodes_that_do_not_look_at_the_disk_which_fences_them_are_found() {
 }
 
 #[test]
-fn what_virtual_servers_and_speakers_say_is_read() {
+fn reports_virtual_server_and_vrrp_problems() {
     let resources = "<primitive id='lb' class='ocf' provider='systole' type='VirtualServer'><instance_attributes id='i'>\
         <nvpair id='i1' name='address' value='192.0.2.100 80'/>\
         <nvpair id='i2' name='config' value='delay_loop 2; real_server 10.0.0.1 80 { TCP_CHECK { } }'/>\
@@ -251,7 +251,7 @@ fn what_virtual_servers_and_speakers_say_is_read() {
 }
 
 #[test]
-fn an_md_array_without_fencing_is_found() {
+fn reports_md_array_without_fencing() {
     let options = "<nvpair id='f' name='stonith-enabled' value='false'/>";
     let array = "<primitive id='md' class='ocf' provider='heartbeat' type='Raid1'/>";
     let found = look(&cib(options, array, ""), None, &[]);
@@ -259,7 +259,7 @@ fn an_md_array_without_fencing_is_found() {
 }
 
 #[test]
-fn an_ineffective_watchdog_and_a_timeout_below_msgwait_are_found() {
+fn reports_ineffective_watchdog_and_timeout_below_msgwait() {
     use serde_json::json;
     let device = "<primitive id='disk' class='stonith' type='fence_sbd'/>";
     let found = |watchdog| {

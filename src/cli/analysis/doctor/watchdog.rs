@@ -1,4 +1,4 @@
-//! Findings about the watchdog of the node that the doctor runs on.
+//! Checks the watchdog of the node on which `crm doctor` runs.
 
 use super::{Finding, Patient, Severity};
 use crate::cli::show::{self, LocalWatchdog};
@@ -25,7 +25,7 @@ pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
     found
 }
 
-/// SBD devices whose agent is killed before `msgwait` has passed.
+/// Reports SBD devices whose agent times out before `msgwait` has passed.
 fn short_timeouts(patient: &Patient<'_>, msgwait_ms: u64) -> Vec<Finding> {
     let facts = patient.facts;
     let devices = show::fence_devices(facts).into_iter();

@@ -1,4 +1,5 @@
-//! What only virtual servers and VRRP speakers know: who is behind an address, and why an outsider has it. // spec keepalived §9.6
+//! Explanations specific to virtual servers and VRRP speakers: the state of the real servers, and
+//! why an external router is master. // spec keepalived §9.6
 
 use super::{Asked, words};
 use crate::{
@@ -12,7 +13,8 @@ use crate::{
     vrrp::story::Story,
 };
 
-/// Sentences about a resource, or what holds it.
+/// Returns sentences about the virtual servers and speakers in a resource, and about rules that
+/// depend on them.
 pub(super) fn told(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
     let outcome = &asked.outcome;
     let facts = &outcome.facts;
@@ -21,7 +23,7 @@ pub(super) fn told(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Vec<Str
     for leaf in facts.leaves(top) {
         let it = &facts.rscs[leaf];
         let id = it.xml_id.as_str();
-        // Instances of a clone are told of together.
+        // Report a clone once, not per instance.
         if ids.contains(&id) {
             continue;
         }
@@ -44,7 +46,7 @@ pub(super) fn told(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Vec<Str
     told
 }
 
-/// What each node sees of its real servers.
+/// Describes each node's view of its real servers.
 fn servers(facts: &Facts, id: &str, here: &[NodeIdx]) -> Vec<String> {
     let mut told = Vec::new();
     let mut off: Vec<(String, Vec<&str>)> = Vec::new();
@@ -72,7 +74,7 @@ fn servers(facts: &Facts, id: &str, here: &[NodeIdx]) -> Vec<String> {
     told
 }
 
-/// Where a speaker stands and since when, why it is not master, and what would help.
+/// Describes a speaker's state and its duration, why it is not master, and how to change that.
 fn speaker(facts: &Facts, rsc: RscIdx, story: &Story) -> Vec<String> {
     let id = facts.rscs[rsc].xml_id.as_str();
     let set =
@@ -99,7 +101,8 @@ fn speaker(facts: &Facts, rsc: RscIdx, story: &Story) -> Vec<String> {
     told
 }
 
-/// Why a master with this priority is left alone, and the parameter that would end it.
+/// Returns why a master with this priority is not preempted, and the parameter that would change
+/// that.
 fn obeyed(facts: &Facts, rsc: RscIdx, ours: u8, theirs: u8) -> (String, Option<(String, String)>) {
     let on = facts.rscs[rsc].active.first().copied();
     let params = facts.params(rsc, on);
@@ -116,7 +119,7 @@ fn obeyed(facts: &Facts, rsc: RscIdx, ours: u8, theirs: u8) -> (String, Option<(
                 None,
             );
         }
-        // 255 is for who owns the addresses.
+        // Priority 255 is reserved for the address owner.
         return match theirs {
             0..254 => (why, cure("priority", (theirs + 1).to_string())),
             _ => (why, None),
@@ -135,7 +138,8 @@ fn obeyed(facts: &Facts, rsc: RscIdx, ours: u8, theirs: u8) -> (String, Option<(
     }
 }
 
-/// Rules on what virtual servers and speakers say that keep a resource away from a node, or draw it there.
+/// Describes location rules on virtual server or VRRP attributes that affect the resource's
+/// placement.
 fn held(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
     let facts = &outcome.facts;
     let is_about = |it: &&Contribution| {
@@ -164,7 +168,7 @@ fn held(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
             let score = match holds {
                 true => found.score.to_string(),
                 false if found.score > Score::ZERO => "nothing".to_owned(),
-                // Nothing is held against this node.
+                // The negative rule does not match this node.
                 false => continue,
             };
             let name = words::name(outcome, node);
@@ -177,7 +181,7 @@ fn held(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
     told
 }
 
-/// What is behind an attribute that a rule asks for.
+/// Describes the state behind an attribute that a rule tests.
 fn state(facts: &Facts, node: NodeIdx, attribute: &str) -> Option<String> {
     if let Some(id) = attribute.strip_prefix("lb-") {
         let mut all = pictures(facts, id).into_iter();
@@ -198,7 +202,8 @@ mod tests {
         xml::{Limits, parse},
     };
 
-    /// Two nodes with a virtual server on both, a speaker and an address; these attributes are of the second node.
+    /// Builds a two-node cluster with a cloned virtual server, a speaker and an address.
+    /// `attributes` are set on the second node.
     fn asked(params: &str, attributes: &[(&str, &str)]) -> Asked {
         let attributes = attributes.iter().enumerate().map(|(at, (name, value))| {
             let value = value.replace('"', "&quot;");
@@ -231,7 +236,7 @@ mod tests {
         Asked::of(cib, Some(true), false)
     }
 
-    /// The end of a node whose virtual server is well.
+    /// Returns the tail of a `node_state` element whose virtual server is healthy.
     fn sees() -> String {
         let picture = "{&quot;plane&quot;:&quot;ipvs&quot;,&quot;quorum&quot;:true}";
         format!(
@@ -246,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_on_quorum_is_told_with_the_servers_behind_it() {
+    fn explains_quorum_rule_with_real_server_state() {
         let picture = r#"{"plane":"ipvs","quorum":false,"needs":1,"servers":[{"at":"10.0.0.1:80","weight":0,"of":1,
             "trouble":{"check":"TCP_CHECK","why":"refused","since_s":1}}],"off":"net.ipv4.ip_forward"}"#;
         let asked = asked("", &[("lb-lb", "0"), ("#lb-lb", picture)]);
@@ -281,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_speaker_says_why_an_outsider_is_master() {
+    fn explains_why_external_router_is_master() {
         let story = |theirs: u8, more: &str| {
             format!(
                 r#"{{"state":"backup","text":"backup of 192.0.2.7","since_s":1,"priority":100,"master":"192.0.2.7","master_priority":{theirs}{more}}}"#

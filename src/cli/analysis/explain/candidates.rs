@@ -1,5 +1,5 @@
-//! What might end it: a command for everything that stands in the way and can be taken away. None of them is told before it was
-//! tried.
+//! Candidate fixes: one command for each removable obstacle. A candidate is suggested only after a
+//! dry run confirms it.
 
 use super::{
     Asked,
@@ -14,14 +14,15 @@ use crate::{
     xml::Element,
 };
 
-/// The resource that commands name: constraints are on the whole of a group or a clone.
+/// Returns the id to use in commands. Constraints apply to the whole group or clone.
 pub(super) fn target(outcome: &Outcome, rsc: RscIdx) -> &str {
     let bundle = outcome.facts.bundle_of(rsc);
     let top = bundle.unwrap_or_else(|| outcome.facts.top_of(rsc));
     outcome.facts.rscs[top].xml_id.as_str()
 }
 
-/// Whom a move or a ban was about: a member, or the whole.
+/// Returns the resource that a move or ban constraint was created for: a member or the top-level
+/// resource.
 pub(super) fn wished(outcome: &Outcome, rsc: RscIdx, constraint: &str) -> String {
     let family = nodes::family(outcome, rsc);
     let mut ids = family
@@ -34,11 +35,11 @@ pub(super) fn wished(outcome: &Outcome, rsc: RscIdx, constraint: &str) -> String
     own.unwrap_or_else(|| target(outcome, rsc)).to_owned()
 }
 
-/// What stands in the way and can be taken away by a command.
+/// Returns commands that would each remove an obstacle.
 pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> Vec<Deed> {
     let outcome = &asked.outcome;
     let facts = &outcome.facts;
-    // Nobody wrote what a bundle consists of.
+    // The components of a bundle are implicit and have no configuration of their own.
     let written = |rsc: RscIdx| match facts.bundle_of(rsc) {
         Some(bundle) => facts.rscs[bundle].xml_id.to_string(),
         None => facts.rscs[rsc].xml_id.to_string(),
@@ -125,7 +126,7 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
         let name = "clone-max";
         add(Deed::Meta { rsc, name, value });
     }
-    // What runs well and leaves it is held by the least stickiness.
+    // A minimal stickiness keeps a healthy resource from moving away.
     if let Some(node) = node
         && facts.rscs[rsc].active.contains(&node)
         && facts.rscs[rsc].meta.get("resource-stickiness").is_none()
@@ -168,7 +169,7 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
                     "clone-max" => it.max,
                     _ => it.node_max,
                 });
-                // As many as there are now, at least.
+                // Allow at least as many instances as are active now.
                 let mut instances = facts.rscs[*rsc].children.clone();
                 instances.retain(|it| {
                     let leaves = facts.leaves(*it);
@@ -202,7 +203,7 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
             Cause::Colocation {
                 constraint, with, ..
             } if !constraint.starts_with('#') => {
-                // Moving both is less of a change than tearing them apart.
+                // Moving both resources is less invasive than deleting their colocation.
                 if let Some(node) = node {
                     add(Deed::Move {
                         rsc: target(outcome, *with).to_owned(),
@@ -214,7 +215,7 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
             _ => {}
         }
     }
-    // Something else may only be preferred more by a constraint of this kind.
+    // A `cli-prefer-` constraint may be the only reason another node scores higher.
     let scores = outcome.causes.scores.iter();
     for found in scores.filter(|found| family.contains(&found.rsc)) {
         if let Cause::Location { constraint, .. } = &found.cause
@@ -226,7 +227,7 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
     found
 }
 
-/// Where those are to run that it belongs to.
+/// Returns the planned node of a resource that this one is colocated with.
 fn company(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
     let all = outcome.causes.scores.iter().filter(|it| it.rsc == rsc);
     let with = all.filter_map(|it| match it.cause {
@@ -244,7 +245,7 @@ fn company(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
     found
 }
 
-/// Nodes that run an instance of a promotable clone of which none is to be promoted.
+/// Returns the nodes that run an instance of a promotable clone, if no instance will be promoted.
 fn unpromoted(outcome: &Outcome, rsc: RscIdx) -> Vec<String> {
     let facts = &outcome.facts;
     let top = facts.top_of(rsc);
@@ -261,7 +262,7 @@ fn unpromoted(outcome: &Outcome, rsc: RscIdx) -> Vec<String> {
     leaves.iter().filter_map(on).collect()
 }
 
-/// What ends the bad health of a node: each attribute that counts against it is forgotten.
+/// Returns commands that restore a node's health by deleting each negative health attribute.
 pub(super) fn healthy(asked: &Asked, node: NodeIdx) -> Vec<Deed> {
     let facts = &asked.outcome.facts;
     let fact = &facts.nodes[node];
@@ -278,7 +279,7 @@ pub(super) fn healthy(asked: &Asked, node: NodeIdx) -> Vec<Deed> {
     }
 }
 
-/// Tickets that any of them needs.
+/// Returns the tickets that any resource in `family` depends on.
 fn tickets(asked: &Asked, family: &[RscIdx]) -> Vec<String> {
     let facts = &asked.outcome.facts;
     let own = |id: &str| {
@@ -295,7 +296,7 @@ fn tickets(asked: &Asked, family: &[RscIdx]) -> Vec<String> {
     let mut found: Vec<String> = needed
         .filter_map(|it| it.get("ticket").map(str::to_owned))
         .collect();
-    // Some are named through a template or a tag.
+    // Some constraints refer to the resource through a template or a tag.
     for it in &asked.outcome.causes.scores {
         if let Cause::Ticket { ticket, .. } = &it.cause
             && family.contains(&it.rsc)

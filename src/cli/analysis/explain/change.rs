@@ -1,5 +1,5 @@
-//! What would change it. Every proposal is a command, and every command was run on a copy of the CIB, for which the policy was
-//! asked once more: what does not have the effect is not proposed.
+//! Suggested changes. Each suggestion is applied to a copy of the CIB and evaluated by the policy
+//! engine; those without the desired effect are dropped.
 
 use std::mem::discriminant;
 
@@ -19,32 +19,32 @@ use crate::{
     xml::Element,
 };
 
-/// So often the policy is asked for one explanation, in a small cluster; less often where it takes its time.
+/// Maximum number of policy engine runs per explanation. The limit is lower for large clusters.
 const TRIALS: usize = 40;
 const TRIALS_AT_LEAST: usize = 8;
 const PLACES_PER_TRIAL: usize = 300_000;
-/// For so many other nodes a way is looked for.
+/// Maximum number of alternative nodes to find a suggestion for.
 const NODES: usize = 3;
 
-/// So many causes may hide behind the first.
+/// Maximum number of further causes to look for behind the first.
 const HIDDEN: usize = 3;
 
-/// A way to have it otherwise.
+/// A suggested change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Change {
-    /// Commands of the shell, to be given in this order.
+    /// `crm` commands, in execution order.
     pub(super) commands: Vec<String>,
-    /// What becomes of it.
+    /// Effect of the commands.
     pub(super) effect: String,
-    /// What must be known before it is done.
+    /// Precondition that the operator must verify first.
     pub(super) only_if: Option<&'static str>,
-    /// What is said of it afterwards, if something else is in the way then.
+    /// Explanation of the resulting state, if another obstacle remains.
     pub(super) then: Option<String>,
     deeds: Vec<Deed>,
 }
 
 impl Change {
-    /// For a sentence.
+    /// Formats the commands for use in a sentence.
     pub(super) fn quoted(&self) -> String {
         let all = self
             .commands
@@ -53,7 +53,7 @@ impl Change {
         all.collect::<Vec<_>>().join(", then ")
     }
 
-    /// The end of an answer.
+    /// Formats the suggestion as the closing sentence of an explanation.
     pub(super) fn told(&self) -> String {
         let ends = match self.commands.len() {
             1 => "ends",
@@ -65,14 +65,14 @@ impl Change {
         format!("{} {ends} that{only_if}.{then}", self.quoted())
     }
 
-    /// To be copied to a shell as it is.
+    /// Formats the commands for pasting into a shell.
     pub(super) fn typed(&self) -> String {
         let all = self.commands.iter().map(|command| format!("crm {command}"));
         all.collect::<Vec<_>>().join("; ")
     }
 }
 
-/// A copy of a CIB, to try commands on.
+/// An in-memory copy of a CIB for dry runs.
 struct Copy(Cib);
 
 impl Access for Copy {
@@ -97,7 +97,7 @@ impl Access for Copy {
     }
 }
 
-/// The CIB after some commands, or nothing if one of them is refused.
+/// Returns the CIB after applying the commands, or `None` if one is rejected.
 fn after(cib: &Cib, commands: &[Deed]) -> Option<Cib> {
     let mut copy = Copy(cib.clone());
     for command in commands {
@@ -106,14 +106,14 @@ fn after(cib: &Cib, commands: &[Deed]) -> Option<Cib> {
     Some(copy.0)
 }
 
-/// Tries commands, up to a bound.
+/// Runs a bounded number of dry runs.
 pub(super) struct Trials<'a> {
     asked: &'a Asked,
     left: usize,
 }
 
 impl<'a> Trials<'a> {
-    /// For one explanation.
+    /// Creates the dry-run budget for one explanation.
     pub(super) fn of(asked: &'a Asked) -> Self {
         let facts = &asked.outcome.facts;
         let places = facts.rscs.len() * facts.nodes.len();
@@ -124,7 +124,7 @@ impl<'a> Trials<'a> {
         }
     }
 
-    /// What the policy says after these commands.
+    /// Returns the policy engine's result after these commands.
     fn outcome(&mut self, commands: &[Deed]) -> Option<Outcome> {
         self.left = self.left.checked_sub(1)?;
         let cib = after(&self.asked.cib, commands)?;
@@ -135,14 +135,15 @@ impl<'a> Trials<'a> {
         Some(schedule(cib.root(), &input))
     }
 
-    /// The same with causes, to be explained in its turn.
+    /// Like `outcome`, but records causes so that the result can be explained.
     fn explained(&mut self, commands: &[Deed]) -> Option<Asked> {
         self.left = self.left.checked_sub(1)?;
         let cib = after(&self.asked.cib, commands)?;
         Some(Asked::at(cib, self.asked.input.clone()))
     }
 
-    /// What is said of a primitive after these commands, if that is not well then; with the cause alone.
+    /// Returns the explanation and root cause of a primitive after these commands, if it still has
+    /// a problem.
     fn then(&mut self, commands: &[Deed], rsc: RscIdx) -> Option<(String, Option<String>)> {
         let next = self.explained(commands)?;
         let id = self.asked.outcome.facts.rscs[rsc].id.as_str();
@@ -155,7 +156,7 @@ impl<'a> Trials<'a> {
         bad.then(|| (told::one(outcome, rsc), why))
     }
 
-    /// Whether the resource is then on that node, or in that role there.
+    /// Whether the commands achieve `goal` for the resource.
     fn leads(&mut self, commands: &[Deed], rsc: RscIdx, goal: &Goal) -> bool {
         let outcome = self.outcome(commands);
         let id = self.asked.outcome.facts.rscs[rsc].xml_id.as_str();
@@ -163,18 +164,18 @@ impl<'a> Trials<'a> {
     }
 }
 
-/// What is to come about.
+/// The result that a suggestion must achieve.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Goal {
-    /// It runs on this node.
+    /// The resource runs on this node.
     On(String),
-    /// It runs at all.
+    /// The resource runs on any node.
     Anywhere,
-    /// The cluster takes care of it.
+    /// The resource is managed.
     Managed,
-    /// It is promoted somewhere.
+    /// An instance is promoted.
     Promoted,
-    /// What is to be done with it can be done.
+    /// No planned action of the resource is blocked.
     Done,
 }
 
@@ -196,7 +197,7 @@ impl Goal {
             }
             Goal::Done => return own.all(|rsc| !fate::of(outcome, rsc).blocked),
         }
-        // Which instance of a clone it is does not matter.
+        // Any instance of a clone satisfies the goal.
         outcome.placed.iter().any(|(rsc, node)| {
             let Some(node) = node.filter(|_| fate::arrives(outcome, *rsc)) else {
                 return false;
@@ -210,7 +211,8 @@ impl Goal {
     }
 }
 
-/// What cures it: each way alone, the one at the root first. `chain` are those on which it depends, itself the first.
+/// Returns alternative fixes, starting with the one for the root cause. `chain` is the resource
+/// followed by its dependencies.
 pub(super) fn cures(
     trials: &mut Trials<'_>,
     chain: &[RscIdx],
@@ -230,22 +232,22 @@ pub(super) fn cures(
             }
         }
     }
-    // Who wants it stopped does not want it started.
+    // Do not suggest starting a resource whose stop is blocked.
     if *goal == Goal::Done {
         tried.retain(|deed| !matches!(deed, Deed::Start(_)));
     }
-    // What takes least away comes first, and of that what was named as the cause.
+    // Least invasive first; within a class, commands for objects named in the cause first.
     tried.sort_by_key(|deed| (deed.weight(), !deed.is_in(why)));
     let mut ways: Vec<Vec<Deed>> = Vec::new();
     for deed in &tried {
-        // Starting the whole starts its parts, and so on.
+        // Starting a collective also starts its members, so one such command is enough.
         let alike = |way: &Vec<Deed>| discriminant(&way[0]) == discriminant(deed);
         let commands = vec![deed.clone()];
         let again = matches!(
             deed,
             Deed::Start(_) | Deed::EndMaintenance(_) | Deed::Manage(_)
         ) && ways.iter().any(alike);
-        // Where something smaller helps, nothing else is torn apart.
+        // Skip invasive fixes once another fix works.
         let worse = !ways.is_empty() && deed.weight() > 0;
         if !again && !worse && trials.leads(&commands, rsc, goal) {
             ways.push(commands);
@@ -254,7 +256,7 @@ pub(super) fn cures(
             break;
         }
     }
-    // Several together, and what somebody wrote is deleted only if nothing else helps.
+    // Try combinations. Deleting configuration is the last resort.
     if ways.is_empty() {
         let mut light = tried.clone();
         light.retain(|deed| deed.weight() < 2);
@@ -273,8 +275,8 @@ pub(super) fn cures(
     let mut found: Vec<Change> = ways
         .map(|commands| named(outcome, rsc, goal, commands, why))
         .collect();
-    // That the cluster takes care of it again does not say that it will run.
-    // What was forgotten is looked up first, so nothing can be foretold from that.
+    // A resource that is managed again does not necessarily run. After a cleanup or refresh it is
+    // probed first, so the result cannot be predicted.
     let foretold = !found[0].deeds.iter().any(Deed::forgets);
     if foretold && matches!(goal, Goal::Managed | Goal::Done) {
         let then = trials.then(&found[0].deeds, rsc);
@@ -283,7 +285,7 @@ pub(super) fn cures(
     found
 }
 
-/// What ends the cause, and leads to one that no command ends.
+/// Returns a fix that removes the current cause but exposes one that no command fixes.
 fn first_step(
     trials: &mut Trials<'_>,
     rsc: RscIdx,
@@ -310,7 +312,8 @@ fn first_step(
     None
 }
 
-/// Where one cause hides the next: what ends the first is done on a copy, and what is then in the way is looked for there.
+/// Handles causes that mask each other: fixes the first on a copy, then looks for the next obstacle
+/// there.
 fn one_after_the_other(
     trials: &mut Trials<'_>,
     rsc: RscIdx,
@@ -340,7 +343,8 @@ fn one_after_the_other(
     None
 }
 
-/// What would have a primitive somewhere else, or on one node. `chain` are those that go with it, itself the first.
+/// Returns changes that would move a primitive to another node, or to `only`. `chain` is the
+/// resource followed by those that move with it.
 pub(super) fn moves(
     trials: &mut Trials<'_>,
     chain: &[RscIdx],
@@ -357,7 +361,7 @@ pub(super) fn moves(
     };
     let reachable = |node: &NodeIdx| {
         let fact = &outcome.facts.nodes[*node];
-        // What is down can't be changed by a command, and what is in a bundle is for that alone.
+        // No command brings back an offline node, and bundle nodes run only their own resources.
         !taken(*node)
             && outcome.facts.node_kind(*node) != NodeKind::Bundle
             && only.is_none_or(|only| only == *node)
@@ -372,7 +376,7 @@ pub(super) fn moves(
         .take(NODES)
         .filter_map(|node| way_to(trials, chain, here, node))
     {
-        // One command may open several nodes.
+        // The same command may apply to several nodes.
         if !found.iter().any(|known| known.commands == change.commands) {
             found.push(change);
         }
@@ -380,7 +384,8 @@ pub(super) fn moves(
     found
 }
 
-/// The smallest way to have it on a node: one command, one more score, a move, or several of these.
+/// Returns the smallest change that places the resource on `node`: a single command, an added
+/// score, a move, or a combination.
 fn way_to(
     trials: &mut Trials<'_>,
     chain: &[RscIdx],
@@ -422,7 +427,7 @@ fn way_to(
     Some(named(outcome, rsc, &goal, commands, ""))
 }
 
-/// All together, without those that are not needed.
+/// Tries all commands together, then drops the unnecessary ones.
 fn together(
     trials: &mut Trials<'_>,
     rsc: RscIdx,
@@ -443,7 +448,7 @@ fn together(
 }
 
 fn named(outcome: &Outcome, rsc: RscIdx, goal: &Goal, commands: Vec<Deed>, why: &str) -> Change {
-    // Which instance it is does not matter.
+    // Name the clone, not the instance.
     let id = match outcome.facts.rscs[rsc].instance {
         Some(_) => target(outcome, rsc),
         None => words::id(outcome, rsc),
@@ -456,7 +461,7 @@ fn named(outcome: &Outcome, rsc: RscIdx, goal: &Goal, commands: Vec<Deed>, why: 
         Goal::Done => format!("what is planned for {id} could be done"),
     };
     let only_if = commands.iter().find_map(Deed::only_if).or_else(|| {
-        // It would fail again.
+        // Without the agent, the resource would fail again.
         (why.contains(words::NOT_INSTALLED) && commands.iter().any(Deed::forgets))
             .then_some("only after it was installed")
     });
@@ -472,7 +477,8 @@ fn named(outcome: &Outcome, rsc: RscIdx, goal: &Goal, commands: Vec<Deed>, why: 
     }
 }
 
-/// The least score of one more location constraint that is enough, if the difference of scores is that.
+/// Returns a location constraint with the lowest sufficient score, if only the score difference
+/// keeps the resource off the node.
 fn by_score(
     trials: &mut Trials<'_>,
     rsc: RscIdx,
@@ -495,7 +501,7 @@ fn by_score(
         ))]
     };
     let difference = i64::from(theirs.value()) - i64::from(mine.value());
-    // With equal scores it depends on how much runs where.
+    // With equal scores, placement depends on the number of resources per node.
     let enough = [difference, difference + 1]
         .into_iter()
         .filter(|score| *score > 0 && Score::new(*score) < Score::INFINITY)

@@ -1,4 +1,5 @@
-//! What can be proposed: each deed can be tried on a copy of the CIB, and is told as the command that does it.
+//! Actions that `crm explain` can suggest. Each can be applied to a copy of the CIB and is
+//! displayed as the equivalent command.
 
 use std::fmt;
 
@@ -17,54 +18,54 @@ use crate::{
     terms::CrmExit,
 };
 
-/// One command, with the resource, the node or the constraint that it is about.
+/// A command and the resource, node or constraint it applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Deed {
-    /// A resource may run again.
+    /// Start a resource.
     Start(String),
-    /// The cluster takes care of it again.
+    /// Make a resource managed.
     Manage(String),
-    /// Its failures are forgotten.
+    /// Clean up a resource's failures.
     CleanUp(String),
-    /// All that is known of it is looked up anew.
+    /// Discard a resource's history and probe it again.
     Refresh(String),
-    /// It is taken out of maintenance.
+    /// Take a resource out of maintenance.
     EndMaintenance(String),
-    /// One of its meta attributes is set.
+    /// Set a meta attribute.
     Meta {
         rsc: String,
         name: &'static str,
         value: String,
     },
-    /// What was wished of its place is taken back.
+    /// Remove the constraints created by `move` or `ban`.
     Clear(String),
-    /// It is wished on a node.
+    /// Move a resource to a node.
     Move { rsc: String, node: String },
-    /// A node leaves standby.
+    /// Take a node out of standby.
     Online(String),
-    /// A node leaves maintenance.
+    /// Take a node out of maintenance.
     Ready(String),
-    /// A health attribute of a node is forgotten; whether it lasts as long as the node is up.
+    /// Delete a node's transient or permanent health attribute.
     Healthy {
         node: String,
         name: String,
         transient: bool,
     },
-    /// A node has more of something than was written down.
+    /// Raise a node's configured capacity.
     Capacity {
         node: String,
         name: String,
         value: i64,
     },
-    /// An instance is promoted on a node, whatever its agent says.
+    /// Promote an instance on a node, regardless of the agent's promotion score.
     Promote { rsc: String, node: String },
-    /// This site has a ticket.
+    /// Grant a ticket to this site.
     Grant(String),
-    /// A ticket that this site has counts.
+    /// Take a granted ticket out of standby.
     Activate(String),
-    /// An object of the configuration is deleted.
+    /// Delete a configuration object.
     Delete(String),
-    /// One is put in, in the words of the configuration's language.
+    /// Add a configuration object, given in crm syntax.
     Put(String),
 }
 
@@ -91,14 +92,14 @@ impl fmt::Display for Deed {
                 } else {
                     "attribute"
                 };
-                // What begins with # is a comment to a shell.
+                // Quoted, because `#` starts a shell comment.
                 write!(f, "node {level} {node} delete '{name}'")
             }
             Deed::Capacity { node, name, value } => {
                 write!(f, "node utilization {node} set {name} {value}")
             }
             Deed::Promote { rsc, node } => write!(f, "configure {}", promoted(rsc, node)),
-            // That no other site has it is for a person to know.
+            // Needs `-F`: the operator must verify that no other site holds the ticket.
             Deed::Grant(ticket) => write!(f, "-F site ticket grant {ticket}"),
             Deed::Activate(ticket) => write!(f, "site ticket activate {ticket}"),
             Deed::Delete(id) => write!(f, "configure delete {id}"),
@@ -108,7 +109,8 @@ impl fmt::Display for Deed {
 }
 
 impl Deed {
-    /// How much it takes away: first what only ends a state, then what changes what somebody wrote, last what may cost data.
+    /// Returns how invasive the action is: lowest for ending a state, higher for changing the
+    /// configuration, highest for risking data.
     pub(super) fn weight(&self) -> u8 {
         match self {
             _ if self.only_if().is_some() => 3,
@@ -118,7 +120,7 @@ impl Deed {
         }
     }
 
-    /// What a person must know first, because it can't be seen from here.
+    /// Returns a precondition that the operator must verify because the cluster cannot.
     pub(super) fn only_if(&self) -> Option<&'static str> {
         match self {
             Deed::Grant(_) => Some("only if no other site has it"),
@@ -128,12 +130,13 @@ impl Deed {
         }
     }
 
-    /// Whether it forgets what is known of a resource.
+    /// Whether the action discards resource history.
     pub(super) fn forgets(&self) -> bool {
         matches!(self, Deed::CleanUp(_) | Deed::Refresh(_))
     }
 
-    /// Whether it is about something that is named in this text: what stands in the cause comes before what would help as well.
+    /// Whether `text` names the action's object. Such actions are suggested before others that
+    /// would also help.
     pub(super) fn is_in(&self, text: &str) -> bool {
         let about = match self {
             Deed::Start(it)
@@ -157,7 +160,7 @@ impl Deed {
         words.any(|word| word == about)
     }
 
-    /// Do it, whatever speaks against it.
+    /// Applies the action without safety checks.
     pub(super) fn carry_out(&self, access: &mut dyn Access) -> Result<(), Failure> {
         let meta = |access: &mut dyn Access, rsc: &String, name: &str, value: &str| {
             resource::set_meta(access, std::slice::from_ref(rsc), name, value)
@@ -219,7 +222,7 @@ impl Deed {
     }
 }
 
-/// In the configuration's language.
+/// Returns a location constraint, in crm syntax, that prefers promotion on `node`.
 fn promoted(rsc: &str, node: &str) -> String {
     format!("location {rsc}-promoted-on-{node} {rsc} role=Promoted 100: {node}")
 }

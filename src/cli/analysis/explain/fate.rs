@@ -1,4 +1,5 @@
-//! What the plan does with a primitive, as its actions say it. Where it would be placed says nothing of whether it gets there.
+//! Planned outcome of a primitive, derived from its actions. Placement alone does not show whether
+//! the resource can reach its node.
 
 use super::words;
 use crate::{
@@ -6,28 +7,28 @@ use crate::{
     terms::Role,
 };
 
-/// What is done with a primitive.
+/// Planned action for a primitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Does {
-    /// It stays as it is.
+    /// No change.
     Nothing,
     Start,
     Stop,
     Move,
-    /// Moved without a stop.
+    /// Live migration.
     Migrate,
-    /// Stopped and started, because it failed.
+    /// Stop and start after a failure.
     Recover,
     Restart,
     Reload,
     Promote,
     Demote,
-    /// Demoted and promoted again.
+    /// Demote, then promote again.
     Repromote,
 }
 
 impl Does {
-    /// For programs.
+    /// Returns the name used in JSON output.
     pub(super) fn name(self) -> &'static str {
         match self {
             Does::Nothing => "nothing",
@@ -45,29 +46,29 @@ impl Does {
     }
 }
 
-/// What becomes of a primitive.
+/// Planned outcome of a primitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Fate {
     pub(super) does: Does,
-    /// It would have to be done, and can't be.
+    /// Whether the action is required but cannot run.
     pub(super) blocked: bool,
     pub(super) from: Option<NodeIdx>,
     pub(super) to: Option<NodeIdx>,
-    /// Who looks after it.
+    /// Whether the cluster manages the resource.
     pub(super) care: Care,
 }
 
-/// Whether the cluster does something about it at all.
+/// Management state of a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Care {
     Managed,
-    /// A person said so, or it is in maintenance.
+    /// Unmanaged or in maintenance.
     LeftAlone,
-    /// A failure that the cluster may not touch.
+    /// Blocked by a failure that the cluster may not recover.
     Blocked,
 }
 
-/// What the plan has for it.
+/// Returns the planned outcome of a primitive.
 pub(super) fn of(outcome: &Outcome, rsc: RscIdx) -> Fate {
     let now = &outcome.plan.now.rscs[rsc];
     let care = match (now.blocked, now.managed) {
@@ -108,7 +109,7 @@ pub(super) fn of(outcome: &Outcome, rsc: RscIdx) -> Fate {
         "Re-promote" => Does::Repromote,
         _ => Does::Restart,
     };
-    // What is started anew where it is has no other place in the summary.
+    // The summary has no target node for a restart in place.
     let to = match does {
         Does::Recover | Does::Restart => to.or_else(|| words::placed(outcome, rsc)),
         _ => to,
@@ -123,7 +124,7 @@ pub(super) fn of(outcome: &Outcome, rsc: RscIdx) -> Fate {
 }
 
 impl Fate {
-    /// Whether somebody who looks at it would ask what is wrong: the worst first.
+    /// Ranks the outcome by how much attention it needs; higher is worse.
     pub(super) fn severity(&self, active: bool) -> u8 {
         match (self.care, self.does) {
             (Care::Blocked, _) => 7,
@@ -138,7 +139,7 @@ impl Fate {
         }
     }
 
-    /// Whether it is not to run, or can't be had where it should be.
+    /// Whether the resource will not run, or its start or promotion is blocked.
     pub(super) fn is_missing(&self, active: bool) -> bool {
         self.does == Does::Stop
             || (self.does == Does::Nothing && !active)
@@ -146,13 +147,13 @@ impl Fate {
     }
 }
 
-/// Whether it gets to where it is to be, or stays there.
+/// Whether the resource will reach its planned node, or stay there.
 pub(super) fn arrives(outcome: &Outcome, rsc: RscIdx) -> bool {
     let fate = of(outcome, rsc);
     !fate.blocked && !fate.is_missing(!outcome.facts.rscs[rsc].active.is_empty())
 }
 
-/// Some that share a fate, and how it is told: what they are now, and what is to come.
+/// Describes the current state and planned outcome of primitives that share an outcome.
 pub(super) fn told(outcome: &Outcome, subject: &str, members: &[RscIdx], many: bool) -> String {
     let facts = &outcome.facts;
     let fate = of(outcome, members[0]);
@@ -245,7 +246,7 @@ pub(super) fn told(outcome: &Outcome, subject: &str, members: &[RscIdx], many: b
     out
 }
 
-/// Where it is promoted, if that is not the only place that was named.
+/// Names the node of a promotion, unless it is the only node already named.
 fn at(to: &str, here: &[&str]) -> String {
     match here {
         [one] if one.starts_with(to) => String::new(),
@@ -253,7 +254,7 @@ fn at(to: &str, here: &[&str]) -> String {
     }
 }
 
-/// A node as people know it: what runs in a container of the cluster runs on the container's host.
+/// Returns a node's display name. For a guest node it includes the host.
 pub(super) fn host(outcome: &Outcome, node: NodeIdx) -> String {
     let facts = &outcome.facts;
     let name = words::name(outcome, node);
@@ -268,7 +269,7 @@ pub(super) fn host(outcome: &Outcome, node: NodeIdx) -> String {
     }
 }
 
-/// Where they run now, each node once, the promoted ones named.
+/// Lists the nodes on which the members are active, without duplicates, marking promoted ones.
 fn places(outcome: &Outcome, members: &[RscIdx]) -> Vec<String> {
     let mut found: Vec<(NodeIdx, Role)> = Vec::new();
     for member in members {
@@ -281,7 +282,7 @@ fn places(outcome: &Outcome, members: &[RscIdx]) -> Vec<String> {
         }
     }
     let told = found.iter().map(|(node, role)| {
-        // Of several all others are not promoted, then.
+        // With several members, unmarked ones are implicitly unpromoted.
         let said = *role == Role::Promoted || members.len() == 1;
         let role = if said {
             words::role(*role)
@@ -293,7 +294,8 @@ fn places(outcome: &Outcome, members: &[RscIdx]) -> Vec<String> {
     told.collect()
 }
 
-/// The node it is active on, if that is lost and not proven to be off, and it is active nowhere else.
+/// Returns the resource's node if the resource is active only on lost nodes that are not yet
+/// fenced.
 fn lost_node(outcome: &Outcome, rsc: RscIdx) -> Option<&str> {
     let facts = &outcome.facts;
     let active = &facts.rscs[rsc].active;

@@ -1,8 +1,11 @@
-//! Why a resource is where it is, why a node is as it is, why an action is in a plan, and what would change it.
-//! Enters: a CIB, and when it is looked at.
-//! Leaves: sentences first, then tables; the same as JSON.
-//! May touch: nothing but the nodes whose agents are quoted. Nothing is worked out here: the plan is made by the same function
-//! as in the coordinator, and what it recorded is put into words. What is proposed was tried on a copy.
+//! `crm explain`: the reasons for a resource's placement, a node's state or a planned action, and
+//! the commands that would change them.
+//!
+//! Inputs: a CIB and the time at which to evaluate it.
+//! Outputs: sentences followed by tables, or the same as JSON.
+//! Side effects: none, except fetching agent output from nodes. This module makes no decisions: it
+//! runs the same policy engine as the coordinator and renders the recorded causes. Suggestions are
+//! verified on a copy of the CIB.
 
 mod balanced;
 mod candidates;
@@ -34,17 +37,17 @@ use crate::{
     policy::{Input, NodeIdx, Outcome, RscIdx, emit::SummaryLine, schedule},
 };
 
-/// What is explained: a CIB, when it is looked at, and what the policy makes of it.
+/// Input to an explanation: a CIB, the evaluation time and the policy engine's result.
 pub(crate) struct Asked {
     pub(crate) cib: Cib,
     pub(crate) input: Input,
     pub(crate) outcome: Outcome,
-    /// Lost nodes that are not proven to be off, with what was tried.
+    /// Lost nodes that are not yet fenced, with their fencing attempts.
     pub(crate) shots: Vec<Shots>,
 }
 
 impl Asked {
-    /// A CIB that was saved carries the time at which it is to be looked at. // rules/input §2
+    /// A saved CIB is evaluated at its `execution-date`. // rules/input §2
     pub(crate) fn of(cib: Cib, quorum: Option<bool>, sanitized: bool) -> Self {
         let saved_s = cib.root().get("execution-date");
         let now_s = saved_s.and_then(|text| text.parse().ok());
@@ -56,7 +59,7 @@ impl Asked {
         Asked::at(cib, input)
     }
 
-    /// With all that the policy is to know.
+    /// Evaluates a CIB with explicit policy engine input.
     pub(crate) fn at(cib: Cib, input: Input) -> Self {
         let mut outcome = schedule(cib.root(), &input);
         written::name(&mut outcome.causes, cib.root());
@@ -68,7 +71,7 @@ impl Asked {
         }
     }
 
-    /// The cluster, or the file that stands in for it, as it is.
+    /// Evaluates the current state of the cluster or CIB file.
     pub(crate) fn present(access: &mut dyn Access) -> Result<Self, Failure> {
         let cib = access.deciding()?;
         if !access.live() {
@@ -80,7 +83,7 @@ impl Asked {
         Ok(asked)
     }
 
-    /// By id; the configured id of what is in a clone stands for the whole of it.
+    /// Finds a resource by id. The configured id of a cloned resource resolves to the whole clone.
     pub(crate) fn resource(&self, name: &str) -> Option<RscIdx> {
         let facts = &self.outcome.facts;
         let inside = || {
@@ -91,7 +94,7 @@ impl Asked {
         facts.rsc_named(name).or_else(inside)
     }
 
-    /// The node of this name.
+    /// Finds a node by name.
     pub(crate) fn node(&self, name: &str) -> Result<NodeIdx, Failure> {
         self.outcome
             .facts
@@ -100,13 +103,15 @@ impl Asked {
     }
 }
 
-/// The sentences with which explanations of these parts of a resource begin, the worst first: what each is, what the plan does with
-/// it, and why. Whoever tells of a resource says it in these words: `crm explain`, the troubles of a status, and the log.
+/// Returns the opening sentences of the explanation for these parts of a resource, worst first:
+/// state, planned action and cause. `crm explain`, the problem list of `crm status` and the log all
+/// use these sentences.
 pub(crate) fn about(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
     told::about(outcome, top, parts)
 }
 
-/// The same of everything that a plan does, up to a bound; then how many more resources there are.
+/// Returns such sentences for up to `most` resources that the transition changes, followed by a
+/// count of the rest.
 pub(crate) fn news(outcome: &Outcome, most: usize) -> Vec<String> {
     let facts = &outcome.facts;
     let mut found: Vec<(RscIdx, Vec<RscIdx>)> = Vec::new();
@@ -133,7 +138,7 @@ pub(crate) fn news(outcome: &Outcome, most: usize) -> Vec<String> {
     told
 }
 
-/// Why a primitive (all its instances, if it is in a clone) runs nowhere, in one sentence.
+/// Explains in one sentence why a primitive, or every instance of a cloned one, is not running.
 pub(crate) fn why_nowhere(outcome: &Outcome, xml_id: &str) -> String {
     let mut all = outcome.facts.rscs.enumerate();
     let found = all.find(|(_, rsc)| rsc.is_primitive() && rsc.xml_id.as_str() == xml_id);

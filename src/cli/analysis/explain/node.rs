@@ -1,4 +1,4 @@
-//! Why a node is as it is, and which resources it may and may not run.
+//! Explains a node's state and which resources it can run.
 
 use serde_json::{Value, json};
 
@@ -17,22 +17,23 @@ use crate::{
     xml::Element,
 };
 
-/// One primitive as seen from the node.
+/// Status of one primitive on the node.
 struct Line {
     rsc: String,
     runs: bool,
     planned: bool,
     score: Option<String>,
     why: String,
-    /// Another instance of the same clone is here: nobody misses this one.
+    /// Whether another instance of the same clone is on the node, so this one is not needed.
     spare: bool,
 }
 
-/// So many groups of resources that fare alike are told of, and so many of each are named.
+/// Maximum number of resource groups shown. `IDS` limits the ids named per group.
 const GROUPS: usize = 12;
 const IDS: usize = 6;
 
-/// A node, as text and for programs; the text has a line for each resource with `scores`, else one for those that fare alike.
+/// Explains a node as text and JSON. With `scores` the text has one line per resource; otherwise
+/// resources with the same status share a line.
 pub(crate) fn explain(asked: &Asked, node: NodeIdx, scores: bool) -> (String, Value) {
     let outcome = &asked.outcome;
     let (mut said, state) = state(asked, node);
@@ -43,7 +44,7 @@ pub(crate) fn explain(asked: &Asked, node: NodeIdx, scores: bool) -> (String, Va
         .filter(|rsc| outcome.facts.rscs[*rsc].is_primitive())
         .map(|rsc| line(outcome, rsc, node))
         .collect();
-    // What will happen to it comes right after what it is.
+    // Planned actions follow the first sentence, which gives the state.
     said.splice(1..1, orders(outcome, node));
     let text = match scores {
         true => text(&said, &lines),
@@ -65,7 +66,7 @@ pub(crate) fn explain(asked: &Asked, node: NodeIdx, scores: bool) -> (String, Va
     (text, json)
 }
 
-/// What it is, in sentences, and in one word.
+/// Returns the node's state as sentences and as a keyword.
 fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
     let outcome = &asked.outcome;
     let facts = &outcome.facts;
@@ -159,7 +160,7 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
     (said, state)
 }
 
-/// How it is known that a node is away, and how well.
+/// Describes the evidence that a node is offline.
 fn whereabouts(asked: &Asked, node: NodeIdx) -> String {
     let facts = &asked.outcome.facts;
     let id = &*facts.nodes[node].id;
@@ -174,7 +175,7 @@ fn whereabouts(asked: &Asked, node: NodeIdx) -> String {
     match given("proof").filter(|_| last_life_was_ended) {
         Some(by) => format!("its loss is proven by {by}"),
         None if given("expected") == Some("down") => "it left in order, or was fenced".to_owned(),
-        // Only our own coordinator waits for the lease before it writes this.
+        // Only Systole's coordinator waits for the run lease to expire before writing this.
         None if !facts.options.fencing_enabled && given("incarnation").is_some() => {
             "its lease has run out, so it has stopped what it ran by itself (proof: lease)"
                 .to_owned()
@@ -183,7 +184,7 @@ fn whereabouts(asked: &Asked, node: NodeIdx) -> String {
     }
 }
 
-/// Fencing, unfencing and shutdown of the node.
+/// Returns the node's planned fencing, unfencing and shutdown actions.
 fn node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<&ActionCause> {
     let of_node = |action: &&ActionCause| {
         outcome.whom(action.action).is_some_and(|whom| {
@@ -196,7 +197,7 @@ fn node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<&ActionCause> {
     required.filter(of_node).collect()
 }
 
-/// The same in sentences.
+/// Describes the node's planned actions in sentences.
 fn orders(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
     let mut said = Vec::new();
     for action in node_actions(outcome, node) {
@@ -213,7 +214,7 @@ fn orders(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
     said
 }
 
-/// Why it may or may not run here.
+/// Explains why a primitive can or cannot run on the node.
 fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
     let it = &outcome.facts.rscs[rsc];
     let scores = resource::final_scores(outcome, rsc);
@@ -288,7 +289,7 @@ fn is_elsewhere(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> bool {
     here.any(|(other, _)| rscs[*other].xml_id == rscs[rsc].xml_id)
 }
 
-/// That it is told to be stopped says nothing about the node.
+/// Whether the cause is `target-role`, which is unrelated to the node.
 fn is_target_role(cause: &Cause) -> bool {
     matches!(
         cause,
@@ -299,7 +300,7 @@ fn is_target_role(cause: &Cause) -> bool {
     )
 }
 
-/// Those that fare alike together, what runs first.
+/// Formats the short form: resources grouped by status, running ones first.
 fn short(said: &[String], lines: &[Line]) -> String {
     let mut groups: Vec<(bool, &str, Vec<&str>)> = Vec::new();
     for line in lines.iter().filter(|line| !line.spare) {

@@ -1,4 +1,4 @@
-//! What speaks for and against each node, for one primitive.
+//! Per-node scores and obstacles for one primitive.
 
 use serde_json::Value;
 
@@ -13,19 +13,19 @@ use crate::{
     terms::{AgentName, Score},
 };
 
-/// What speaks for and against one node.
+/// Score, contributions and obstacle of one node.
 pub(super) struct OfNode {
     pub(super) name: String,
     pub(super) score: Option<Score>,
     pub(super) hindrance: Option<Hindrance>,
     pub(super) contributions: Vec<(Score, String, Value)>,
-    /// Why not, and the command that ends that.
+    /// Why the resource cannot run here, and the command that fixes it.
     pub(super) obstacle: Option<(String, Option<String>)>,
-    /// The only thing against it is that another instance of the same clone is there.
+    /// Whether the only obstacle is another instance of the same clone on the node.
     pub(super) has_one: bool,
 }
 
-/// The state of a node that keeps everything away.
+/// A node state that prevents all resources from running.
 #[derive(Clone, Copy)]
 pub(super) struct Hindrance {
     pub(super) why: &'static str,
@@ -56,7 +56,8 @@ pub(super) fn hindrance(outcome: &Outcome, node: NodeIdx) -> Option<Hindrance> {
     }
 }
 
-/// Why a node that answers, or a remote one, is to be fenced. Of one that is lost its state says enough.
+/// Returns why an online or remote node must be fenced. For a lost node, its state is reason
+/// enough.
 pub(super) fn why_fenced(outcome: &Outcome, node: NodeIdx) -> Option<String> {
     let fact = &outcome.facts.nodes[node];
     if !fact.online && !fact.pacemaker_remote {
@@ -76,7 +77,7 @@ pub(super) fn why_fenced(outcome: &Outcome, node: NodeIdx) -> Option<String> {
     telling.or_else(|| fencing.reason.as_deref().map(str::to_owned))
 }
 
-/// A resource and what it is part of.
+/// Returns a resource followed by its ancestors.
 pub(super) fn family(outcome: &Outcome, rsc: RscIdx) -> Vec<RscIdx> {
     let mut family = vec![rsc];
     while let Some(parent) = outcome.facts.rscs[*family.last().expect("it has one member")].parent {
@@ -85,7 +86,8 @@ pub(super) fn family(outcome: &Outcome, rsc: RscIdx) -> Vec<RscIdx> {
     family
 }
 
-/// What was added to a score on a node, what groups and clones contribute included.
+/// Returns the contributions to a resource's score on a node, including those of its group or
+/// clone.
 pub(super) fn contributions(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Vec<&Contribution> {
     let family = family(outcome, rsc);
     let mut counted: Vec<&Contribution> = Vec::new();
@@ -98,7 +100,7 @@ pub(super) fn contributions(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Ve
         {
             continue;
         }
-        // What is said of a group arrives at its members, too.
+        // A group's contribution is also recorded for its members; count it once.
         let bare = Contribution {
             rsc,
             ..found.clone()
@@ -111,7 +113,7 @@ pub(super) fn contributions(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Ve
     counted
 }
 
-/// What keeps it from a node; what is said of others comes last.
+/// Returns the resource's bans on a node, with those caused by other resources last.
 pub(super) fn bans(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Vec<&Contribution> {
     let mut found = contributions(outcome, rsc, node);
     found.retain(|it| it.score.is_minus_infinite());
@@ -123,7 +125,7 @@ pub(super) fn bans(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Vec<&Contri
     found
 }
 
-/// The command that takes a ban away.
+/// Returns the command that removes a ban.
 fn cure_of(outcome: &Outcome, rsc: RscIdx, cause: &Cause) -> Option<String> {
     let facts = &outcome.facts;
     match cause {
@@ -131,7 +133,7 @@ fn cure_of(outcome: &Outcome, rsc: RscIdx, cause: &Cause) -> Option<String> {
             let whose = candidates::wished(outcome, rsc, constraint);
             Some(format!("resource clear {whose}"))
         }
-        // No other attempt can end well.
+        // A retry cannot succeed.
         Cause::Failure { rsc, .. } if is_plugin(&words::agent(outcome, *rsc)) => None,
         Cause::Threshold { rsc, .. } | Cause::Failure { rsc, .. } => {
             Some(format!("resource cleanup {}", facts.rscs[*rsc].xml_id))
@@ -154,7 +156,8 @@ pub(super) fn of_node(
     let name = words::name(outcome, node).to_owned();
     let hindrance = hindrance(outcome, node);
     let fenced = hindrance.and_then(|_| why_fenced(outcome, node));
-    // A ban of which nothing is left in the end was only tried; room is looked at when scores are settled.
+    // Ignore a ban that is not reflected in the final score. Capacity is the exception: it is
+    // checked after scores are final.
     let ended_banned = score.is_none_or(Score::is_minus_infinite);
     let banned = bans(outcome, rsc, node)
         .into_iter()
@@ -201,7 +204,7 @@ pub(super) fn of_node(
     }
 }
 
-/// Why not; nodes with the same reason together.
+/// Formats the obstacles, grouping nodes with the same reason.
 pub(super) fn obstacles(nodes: &[OfNode]) -> String {
     let mut groups: Vec<(&str, String, Vec<&OfNode>)> = Vec::new();
     for node in nodes {
@@ -220,7 +223,7 @@ pub(super) fn obstacles(nodes: &[OfNode]) -> String {
     }
     let told = |(why, cure, alike): &(&str, String, Vec<&OfNode>)| {
         let names: Vec<&str> = alike.iter().map(|node| node.name.as_str()).collect();
-        // When it was matters where it is about one node.
+        // Include the failure time only for a single node.
         let alone = alike[0].obstacle.as_ref().filter(|_| alike.len() == 1);
         let why = alone.map_or(*why, |(why, _)| why);
         format!("{}: {why}{cure}", names.join(", "))

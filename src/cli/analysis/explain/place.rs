@@ -1,4 +1,5 @@
-//! Why a resource may not run anywhere, leaves a node, or is put on one: from scores, and from those that must be with it.
+//! Explains from scores and colocations why a resource cannot run anywhere, leaves a node or is
+//! placed on one.
 
 use super::{
     fate::{self, Care, Does},
@@ -15,16 +16,16 @@ use crate::{
     terms::{Role, Score},
 };
 
-/// Nothing was said for or against any node.
+/// Text used when all nodes have the same score.
 const NONE_PREFERRED: &str = "no node is preferred";
-/// So many that must be together are looked at.
+/// Maximum number of colocated resources to search.
 const REACH: usize = 60;
 
 impl Search<'_> {
-    /// Why no node may run it.
+    /// Explains why no node can run the resource.
     pub(super) fn no_place(&mut self, rsc: RscIdx) -> Option<String> {
         let outcome = self.outcome;
-        // What is said of all nodes at once is the reason.
+        // A ban that applies to all nodes is the cause.
         let mut known = outcome.causes.scores.iter();
         if let Some(ban) = known.find(|it| {
             it.rsc == rsc
@@ -39,7 +40,8 @@ impl Search<'_> {
             };
             return partner.or_else(|| Some(words::cause(outcome, &ban.cause)));
         }
-        // That other nodes have an instance already is no news: what counts is why this one leaves its node.
+        // For a clone instance, explain why it leaves its node. That the other nodes already have
+        // an instance is expected.
         let facts = &outcome.facts;
         let mut family = nodes::family(outcome, rsc).into_iter();
         let one_of_many = facts.bundle_of(rsc).is_some()
@@ -55,7 +57,7 @@ impl Search<'_> {
         }
         let open: Vec<NodeIdx> = self.open_nodes();
         let bans = |node: NodeIdx| nodes::bans(outcome, rsc, node);
-        // Whom it needs, and who runs nowhere, is what all nodes have in common.
+        // A dependency that runs nowhere is a cause common to all nodes.
         let mut with: Vec<(RscIdx, &str)> = Vec::new();
         for ban in open.iter().flat_map(|node| bans(*node)) {
             if let Cause::Colocation {
@@ -81,7 +83,7 @@ impl Search<'_> {
                 return why;
             }
         }
-        // Whom it needs has a place: what counts is why it may not run there.
+        // The dependency is placed, so explain why this resource cannot run on that node.
         for (other, constraint) in &with {
             let leaves = outcome.facts.leaves(*other);
             let at = leaves.iter().find_map(|leaf| words::placed(outcome, *leaf));
@@ -108,7 +110,7 @@ impl Search<'_> {
             .filter(|node| matters(outcome, **node))
             .map(|node| nodes::of_node(outcome, rsc, *node, scores.get(node).copied()))
             .map(|mut node| {
-                // What ends it is told once, and only if it was tried.
+                // The fix is shown once, and only after a dry run.
                 match &mut node.obstacle {
                     Some((_, cure)) => *cure = None,
                     None if node.score.is_none() => {
@@ -120,7 +122,7 @@ impl Search<'_> {
                 node
             })
             .collect();
-        // Where a clone has its instance already nobody asks for this one.
+        // Omit nodes that already run an instance of the clone.
         let mut missing: Vec<OfNode> = all;
         if one_of_many && missing.iter().any(|node| !node.has_one) {
             missing.retain(|node| !node.has_one);
@@ -140,7 +142,7 @@ impl Search<'_> {
         )
     }
 
-    /// Why the partner of an interleaved instance is missing on its node.
+    /// Explains why the partner of an interleaved instance is missing from its node.
     fn partner(&mut self, rsc: RscIdx, with: RscIdx, constraint: &str) -> Option<String> {
         let outcome = self.outcome;
         let rscs = &outcome.facts.rscs;
@@ -156,7 +158,7 @@ impl Search<'_> {
         })
     }
 
-    /// Nodes that could run something.
+    /// Returns the nodes that are able to run resources.
     fn open_nodes(&self) -> Vec<NodeIdx> {
         let all = self.outcome.facts.node_order.iter().copied();
         all.filter(|node| matters(self.outcome, *node))
@@ -164,7 +166,7 @@ impl Search<'_> {
             .collect()
     }
 
-    /// Why it leaves a node.
+    /// Explains why the resource leaves a node.
     pub(super) fn gone(
         &mut self,
         rsc: RscIdx,
@@ -174,7 +176,7 @@ impl Search<'_> {
         if let Some(from) = from {
             let fact = &self.outcome.facts.nodes[from];
             if fact.unclean && !fact.online {
-                // That it must be proven to be off is said with where it goes.
+                // The sentence about the target node already mentions the pending fencing.
                 let told = to.is_some() && self.chain.len() == 1;
                 return (!told).then(|| format!("{} is lost", fact.name));
             }
@@ -201,7 +203,7 @@ impl Search<'_> {
         if let Some((.., how)) = handled.find(|(whose, ..)| *whose == rsc) {
             return Some(words::cause(self.outcome, how));
         }
-        // It is kept off by something finite, as long as others are better.
+        // A finite negative score keeps it off the node while other nodes score higher.
         let contributions = from.map(|from| nodes::contributions(self.outcome, rsc, from));
         let mut against = contributions.unwrap_or_default();
         against.retain(|it| it.score < Score::ZERO);
@@ -213,7 +215,7 @@ impl Search<'_> {
         })
     }
 
-    /// Why it may not run on a node.
+    /// Explains why the resource is banned from a node.
     fn banned(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         let found = nodes::bans(outcome, rsc, node);
@@ -257,7 +259,7 @@ impl Search<'_> {
             if let Some(promoted) = leaves.iter().find(is_promoted)
                 && let Some(other) = words::placed(outcome, *promoted).filter(|it| *it != node)
             {
-                // The instance that was promoted has a reason to be so no more.
+                // Explain why the promoted instance is demoted.
                 let mut here = leaves.iter();
                 let here = here.find(|leaf| words::placed(outcome, **leaf) == Some(node));
                 let demoted = here.filter(|it| outcome.facts.rscs[**it].role == Role::Promoted);
@@ -294,11 +296,11 @@ impl Search<'_> {
         None
     }
 
-    /// The nearest of those that must be with it and may not run on that node for a reason of its own. Who is told of it by whom
-    /// depends on who was placed first, so this goes along colocations in both directions.
+    /// Finds the nearest colocated resource that is itself banned from the node. The direction in
+    /// which a ban propagates depends on placement order, so colocations are followed both ways.
     fn banned_together(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
-        // Each with the place in this list from which it was reached, and the constraint.
+        // Each entry holds the resource, the index of its predecessor and the linking constraint.
         let mut known: Vec<(RscIdx, usize, &str)> = vec![(rsc, 0, "")];
         let mut at = 0;
         while at < known.len() && known.len() < REACH {
@@ -349,7 +351,7 @@ impl Search<'_> {
         None
     }
 
-    /// What speaks most for a node.
+    /// Returns the strongest reason for choosing a node.
     pub(super) fn preferred(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         let found = nodes::contributions(outcome, rsc, node);
@@ -387,7 +389,8 @@ impl Search<'_> {
         Some(words::gives(&cause, best.score))
     }
 
-    /// Whom it follows to a node. One that was there before is the reason; one that is put there has one of its own.
+    /// Explains placement by a colocation. If the other resource already runs on the node, that is
+    /// the cause; otherwise the search continues with its placement.
     fn company(&mut self, with: RscIdx, leaf: RscIdx, constraint: &str, node: NodeIdx) -> String {
         let outcome = self.outcome;
         let fact = &outcome.facts.rscs[leaf];
@@ -411,7 +414,7 @@ impl Search<'_> {
         }
     }
 
-    /// Said only of who is put somewhere new: who stays needs no reason.
+    /// Explains placement among equal scores. Applies only to a resource placed on a new node.
     fn nothing_preferred(&self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let scores = final_scores(self.outcome, rsc);
         let mut open = self.open_nodes();
@@ -421,7 +424,7 @@ impl Search<'_> {
         if !new || !alike || open.len() < 2 {
             return None;
         }
-        // Who runs well and leaves does so because nothing holds it.
+        // A healthy resource moves only because it has no stickiness.
         Some(match self.outcome.facts.rscs[rsc].active.is_empty() {
             true => format!("{NONE_PREFERRED}, so the one that runs least"),
             false => format!(
@@ -431,7 +434,7 @@ impl Search<'_> {
     }
 }
 
-/// Nodes in containers run only what belongs there.
+/// Excludes guest nodes, which run only the resources meant for them.
 fn matters(outcome: &Outcome, node: NodeIdx) -> bool {
     !outcome.facts.is_guest(node)
 }

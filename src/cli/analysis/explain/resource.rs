@@ -1,4 +1,4 @@
-//! Why a resource is where it is, and why not elsewhere: for people in a few lines, for programs of each primitive.
+//! Explains a resource's placement: a short text summary, or JSON for each primitive.
 
 use std::collections::BTreeMap;
 
@@ -19,33 +19,33 @@ use crate::{
     terms::Score,
 };
 
-/// An answer has no more lines than this, without the table.
+/// Maximum number of lines in an explanation, excluding the score table.
 const LINES: usize = 15;
 
-/// What there is to say of a resource, in the order in which it is said.
+/// Explanation of a resource, in display order.
 pub(crate) struct Story {
-    /// What will happen, the root cause, and what cures it.
+    /// Planned outcome, root cause and fix.
     pub(crate) head: String,
-    /// What somebody may ask next: a sentence each.
+    /// Further details, one sentence each.
     pub(crate) more: Vec<String>,
-    /// Other ways: what to type, and what comes of it. All were tried on a copy.
+    /// Alternative commands and their effects, each verified on a copy of the CIB.
     pub(crate) changes: Vec<(String, String)>,
 }
 
-/// What a node is worth to a primitive.
+/// A node's score for a primitive.
 pub(crate) struct Candidate {
     pub(crate) node: String,
-    /// It is to run there.
+    /// Whether the resource is placed on this node.
     pub(crate) chosen: bool,
-    /// Nothing where the node was not looked at.
+    /// Final score; `None` if the node was not considered.
     pub(crate) score: Option<String>,
-    /// A state of the node that keeps everything away.
+    /// Node state that prevents all resources from running.
     pub(crate) hindrance: Option<&'static str>,
-    /// Numbers, and where they come from.
+    /// Score contributions and their causes.
     pub(crate) made_of: Vec<(String, String)>,
 }
 
-/// Of a resource with everything in it.
+/// Explains a resource, including its members.
 pub(crate) fn story(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Story {
     let told = told::of(asked, &mut Trials::of(asked), top, only);
     let changes = told.changes.iter();
@@ -58,7 +58,7 @@ pub(crate) fn story(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Story 
     }
 }
 
-/// Of each primitive in a resource, by its id.
+/// Returns the score table of each primitive in a resource, with the primitive's id.
 pub(crate) fn tables(asked: &Asked, top: RscIdx) -> Vec<(String, Vec<Candidate>)> {
     let outcome = &asked.outcome;
     let leaves = outcome.facts.leaves(top).into_iter();
@@ -69,7 +69,7 @@ pub(crate) fn tables(asked: &Asked, top: RscIdx) -> Vec<(String, Vec<Candidate>)
     leaves.map(table).collect()
 }
 
-/// The same for people; with `scores`, also the table of each primitive.
+/// Formats the explanation as text. With `scores`, appends each primitive's score table.
 pub(crate) fn text(asked: &Asked, top: RscIdx, only: Option<NodeIdx>, scores: bool) -> String {
     let facts = &asked.outcome.facts;
     let told = story(asked, top, only);
@@ -90,7 +90,7 @@ pub(crate) fn text(asked: &Asked, top: RscIdx, only: Option<NodeIdx>, scores: bo
     out
 }
 
-/// The same for programs: one answer for each primitive.
+/// Formats the explanation as JSON, with one entry per primitive.
 pub(crate) fn json(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Value {
     let mut trials = Trials::of(asked);
     let leaves = asked.outcome.facts.leaves(top).into_iter();
@@ -99,7 +99,7 @@ pub(crate) fn json(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Value {
         .collect()
 }
 
-/// The score that a resource gave each node when it was placed.
+/// Returns the resource's final score on each node.
 pub(super) fn final_scores(outcome: &Outcome, rsc: RscIdx) -> BTreeMap<NodeIdx, Score> {
     let of_this = outcome.scores.iter().filter_map(|line| match line {
         ScoreLine::Assignment {
@@ -113,7 +113,7 @@ pub(super) fn final_scores(outcome: &Outcome, rsc: RscIdx) -> BTreeMap<NodeIdx, 
     of_this.collect()
 }
 
-/// What is to be said of one primitive.
+/// Explanation of one primitive.
 struct Answer {
     rsc: String,
     running: Vec<String>,
@@ -142,7 +142,7 @@ fn answer(asked: &Asked, trials: &mut Trials<'_>, rsc: RscIdx, only: Option<Node
     }
 }
 
-/// All nodes, or the one that was asked about.
+/// Evaluates all nodes, or just `only`.
 fn nodes(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<OfNode> {
     let scores = final_scores(outcome, rsc);
     let all = outcome.facts.node_order.iter();
@@ -151,7 +151,7 @@ fn nodes(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<OfNode> {
         .collect()
 }
 
-/// Why it runs nowhere, without its name.
+/// Explains why the resource is not running, without naming it.
 pub(super) fn why_nowhere(outcome: &Outcome, rsc: RscIdx) -> String {
     if let Some(why) = told_to_stop(outcome, rsc) {
         return format!("it is told to be stopped ({why})");
@@ -181,7 +181,7 @@ pub(super) fn why_nowhere(outcome: &Outcome, rsc: RscIdx) -> String {
     )
 }
 
-/// What must be done with it.
+/// Returns the resource's required actions.
 pub(super) fn required(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCause> {
     let all = outcome.causes.actions.iter();
     all.filter(|action| {
@@ -191,7 +191,7 @@ pub(super) fn required(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCause> {
     .collect()
 }
 
-/// An action with its causes, for programs.
+/// Formats an action and its causes as JSON.
 pub(super) fn action_json(outcome: &Outcome, action: &ActionCause) -> Value {
     let whom = outcome.whom(action.action);
     let because = |effect: Effect| -> Vec<Value> {
@@ -227,7 +227,7 @@ pub(super) fn action_json(outcome: &Outcome, action: &ActionCause) -> Value {
     })
 }
 
-/// Why it is not to run, if somebody said so.
+/// Returns the setting that keeps the resource stopped, if any.
 fn told_to_stop(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
     if outcome.facts.options.stop_all_resources {
         return Some("stop-all-resources=true".to_owned());
@@ -278,7 +278,7 @@ fn as_json(answer: &Answer) -> Value {
     })
 }
 
-/// What each node is worth to a primitive, and from what that comes.
+/// Returns each node's score for a primitive, with its contributions.
 fn candidates(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<Candidate> {
     let planned = words::placed(outcome, rsc).map(|node| words::name(outcome, node));
     let candidate = |node: OfNode| Candidate {

@@ -1,5 +1,6 @@
-//! The root of it. What keeps a resource away, or takes it away, is often another one: this goes on along colocations, orderings
-//! and groups until it comes to a failure, an option, the state of a node or a person's word.
+//! Root cause search. A resource is often blocked or moved by another one, so the search follows
+//! colocations, orderings and groups until it reaches a failure, an option, a node state or an
+//! operator's setting.
 
 use std::collections::BTreeSet;
 
@@ -19,23 +20,24 @@ use crate::{
     terms::{Role, Score, Verb, text},
 };
 
-/// Nothing but waiting ends this.
+/// Marks a cause that resolves by waiting.
 pub(super) const AGENT_SAYS: &str = "and its agent says then whether it can be promoted";
-/// Longer ways are not followed.
+/// Maximum length of a dependency chain.
 const STEPS: usize = 12;
 
-/// Where the way ends, and the way.
+/// A root cause and the path to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Root {
-    /// The cause, in words.
+    /// Description of the cause.
     pub(super) why: String,
-    /// Each resource on the way, with the constraint that leads to it; the nearest first.
+    /// Each resource on the path with the constraint that leads to it, nearest first.
     pub(super) way: Vec<String>,
-    /// The same for who looks for a cure; the resource itself is the first.
+    /// The resources on the path, starting with the resource itself. Used to search for fixes.
     pub(super) chain: Vec<RscIdx>,
 }
 
-/// Why a primitive has its fate; `asked` is what was asked about, itself or what it is in.
+/// Finds the root cause of a primitive's planned outcome. `asked` is the queried resource: the
+/// primitive or an ancestor.
 pub(super) fn of(outcome: &Outcome, asked: RscIdx, rsc: RscIdx) -> Option<Root> {
     let mut search = Search {
         outcome,
@@ -52,9 +54,9 @@ pub(super) fn of(outcome: &Outcome, asked: RscIdx, rsc: RscIdx) -> Option<Root> 
     })
 }
 
-/// Who told it to be stopped, if somebody did: the outermost of what it is in.
+/// Returns the outermost ancestor, or the resource itself, that has `target-role=Stopped`.
 pub(super) fn told_to_stop(outcome: &Outcome, rsc: RscIdx) -> Option<RscIdx> {
-    // A member that has a word of its own does not hear that of its group.
+    // A member's own `target-role` overrides its group's.
     let own = outcome.facts.rscs[rsc].target_role;
     if outcome.facts.bundle_of(rsc).is_none() && own != Some(Role::Stopped) {
         return None;
@@ -74,7 +76,7 @@ pub(super) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// It, or its name.
+    /// Returns "it" for the queried resource, otherwise the id.
     pub(super) fn subject(&self, rsc: RscIdx) -> String {
         let facts = &self.outcome.facts;
         if rsc == self.asked {
@@ -83,7 +85,7 @@ impl<'a> Search<'a> {
         facts.rscs[rsc].xml_id.to_string()
     }
 
-    /// Goes on with another resource; what comes to nothing leaves no trace.
+    /// Continues the search at another resource, and backtracks if no cause is found.
     pub(super) fn on(
         &mut self,
         to: RscIdx,
@@ -104,7 +106,7 @@ impl<'a> Search<'a> {
         found
     }
 
-    /// Members of a group need each other, which nobody wrote down: that is no step to tell of.
+    /// Records a step of the path. Implicit constraints between group members are omitted.
     pub(super) fn step(&mut self, to: RscIdx, constraint: Option<&str>) {
         if let Some(name) = constraint.filter(|name| !name.starts_with('#')) {
             let id = self.outcome.facts.rscs[to].xml_id.as_str();
@@ -128,7 +130,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Why it does not run, will be stopped, or can't be had as it should be.
+    /// Explains why the resource is not running, will be stopped or is blocked.
     pub(super) fn absent(&mut self, rsc: RscIdx, fate: Fate) -> Option<String> {
         let facts = &self.outcome.facts;
         if facts.options.fencing_enabled && !facts.fence_device_known {
@@ -165,13 +167,13 @@ impl<'a> Search<'a> {
         self.no_place(rsc)
     }
 
-    /// Why what would have it run can't be done.
+    /// Explains why the actions that would start the resource cannot run.
     pub(super) fn never_begun(&mut self, rsc: RscIdx) -> Option<String> {
         let mut actions = self.unrunnable(rsc).into_iter();
         actions.find_map(|action| self.blocked(action))
     }
 
-    /// Actions that would have it run, and can't be done.
+    /// Returns the resource's unrunnable non-recurring actions.
     fn unrunnable(&self, rsc: RscIdx) -> Vec<ActionId> {
         let all = self.outcome.causes.actions.iter();
         let own = all.filter(|action| {
@@ -191,7 +193,7 @@ impl<'a> Search<'a> {
             return "it may run once only, and stopping it is forbidden (multiple-active=block)"
                 .into();
         }
-        // What is frozen because of a ticket has no other mark.
+        // A resource frozen by ticket loss has no other marker.
         let mut tickets = self.outcome.facts.tickets.iter();
         match tickets.find(|(_, state)| !state.granted) {
             Some((ticket, _)) => format!("ticket {ticket} is lost (loss-policy=freeze)"),
@@ -225,7 +227,7 @@ impl<'a> Search<'a> {
         format!("{} {why}", self.subject(whose))
     }
 
-    /// From an action that can't be done to what keeps it from that.
+    /// Traces an unrunnable action to its cause.
     fn blocked(&mut self, action: ActionId) -> Option<String> {
         if !self.seen.insert(action) {
             return None;
@@ -285,7 +287,7 @@ impl<'a> Search<'a> {
         self.too_few(action, whose)
     }
 
-    /// A point that needs some of those before it, and has too few: the first that can't be done stands for them.
+    /// Explains an action with too few runnable predecessors, using the first unrunnable one.
     fn too_few(&mut self, action: ActionId, whose: Option<RscIdx>) -> Option<String> {
         let plan = &self.outcome.plan;
         let at = ActIdx(action.0.checked_sub(1)?);
@@ -305,7 +307,7 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Why another one is missing, whether it was come by already or not.
+    /// Explains why another resource is missing, even if it is already on the path.
     fn missing(&mut self, rsc: RscIdx, constraint: Option<&str>) -> Option<String> {
         let why = |search: &mut Self| {
             let absent = search.absent_whole(rsc);
@@ -317,13 +319,13 @@ impl<'a> Search<'a> {
         self.on(rsc, constraint, why)
     }
 
-    /// Whether nothing of it will run.
+    /// Whether no part of the resource will run.
     pub(super) fn is_away(&self, rsc: RscIdx) -> bool {
         let leaves = self.outcome.facts.leaves(rsc);
         !leaves.iter().any(|leaf| fate::arrives(self.outcome, *leaf))
     }
 
-    /// The same of what may contain others: the first of them that is missing stands for it.
+    /// Like `absent` for a resource that may have members, using the first missing one.
     pub(super) fn absent_whole(&mut self, rsc: RscIdx) -> Option<String> {
         let facts = &self.outcome.facts;
         for leaf in facts.leaves(rsc) {
@@ -341,7 +343,7 @@ impl<'a> Search<'a> {
         None
     }
 
-    /// Why nothing of a promotable clone is to be promoted, if that is so.
+    /// Explains why no instance of a promotable clone will be promoted, if so.
     pub(super) fn not_promoted(&mut self, rsc: RscIdx) -> Option<String> {
         let facts = &self.outcome.facts;
         let leaves = facts.leaves(rsc);
@@ -361,12 +363,12 @@ impl<'a> Search<'a> {
         Some(format!("no instance of {id} is to be promoted: {why}"))
     }
 
-    /// Why it is stopped and started where it is.
+    /// Explains why the resource is restarted in place.
     fn redone(&mut self, rsc: RscIdx) -> Option<String> {
         let outcome = self.outcome;
         let handled = outcome.facts.handled.iter().rev();
         let mut own = handled.clone().filter(|(whose, ..)| *whose == rsc);
-        // A machine is started anew for what failed in it, and for the connection to it.
+        // A guest is restarted when a resource inside it or its connection fails.
         let mut inside = handled.filter(|(whose, node, _)| {
             let facts = &outcome.facts;
             facts.rscs[*whose].launcher == Some(rsc) || facts.host_container(*node) == Some(rsc)
@@ -377,7 +379,7 @@ impl<'a> Search<'a> {
         if outcome.facts.rscs[rsc].active.len() > 1 {
             return Some("it may run once only (multiple-active)".to_owned());
         }
-        // That it is looked at is no reason.
+        // A monitor is never the cause.
         let probe = |action: &&ActionCause| {
             let whom = outcome.whom(action.action);
             whom.is_some_and(|whom| whom.task == Task::Resource(Verb::Monitor))
@@ -427,7 +429,7 @@ impl<'a> Search<'a> {
                 }
             }
         }
-        // What it runs in takes it along.
+        // The resource restarts with its container.
         let mut nodes = outcome.facts.rscs[rsc].active.iter();
         if let Some(host) = nodes.find_map(|node| outcome.facts.host_container(*node))
             && fate::of(outcome, host).does != Does::Nothing
@@ -435,7 +437,7 @@ impl<'a> Search<'a> {
         {
             return Some(why);
         }
-        // What happens to a node is its own reason.
+        // A node action is a root cause itself.
         let numbers: Vec<ActionId> = actions.iter().map(|action| action.action).collect();
         let mut follows = outcome.causes.consequences.iter();
         let of_node = follows.find(|it| {
@@ -450,14 +452,14 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Why something happens to one that others wait for.
+    /// Explains the change to a resource that others depend on.
     pub(super) fn changed(&mut self, rsc: RscIdx) -> Option<String> {
         let why = self.fate(rsc);
         let id = words::id(self.outcome, rsc);
         let fate = fate::of(self.outcome, rsc);
         let becomes = match fate.does {
             Does::Recover if fate.from != fate.to => "is moved",
-            // What begins needs no reason.
+            // A start needs no further cause.
             Does::Start => return Some(format!("{id} is started")),
             Does::Promote => return Some(format!("{id} is promoted")),
             Does::Move | Does::Migrate => "is moved",
@@ -470,7 +472,7 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Why it is promoted, or no more.
+    /// Explains why the resource is promoted or demoted.
     pub(super) fn role(&mut self, rsc: RscIdx) -> Option<String> {
         let outcome = self.outcome;
         let top = outcome.facts.top_of(rsc);
@@ -485,7 +487,7 @@ impl<'a> Search<'a> {
         if let Some(ban) = bans.next() {
             return Some(words::cause(outcome, &ban.cause));
         }
-        // A colocation counts more than what the agent says.
+        // A colocation outweighs the agent's promotion score.
         let mut with: Vec<&Contribution> = outcome
             .causes
             .of_score(rsc, node)
@@ -508,7 +510,7 @@ impl<'a> Search<'a> {
     }
 }
 
-/// The scores that decide who is promoted.
+/// Describes the promotion scores that decide which instance is promoted.
 pub(super) fn promotion(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
     let top = outcome.facts.top_of(rsc);
     if !outcome.facts.rscs[top].flags.promotable {
@@ -524,13 +526,13 @@ pub(super) fn promotion(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
         })
         .filter(|(instance, _)| outcome.facts.top_of(*instance) == top)
         .collect();
-    // Of a group that is promoted as a whole the group has the score.
+    // In a promotable group, the group has the score.
     let is_own = |instance: RscIdx| instance == rsc || outcome.facts.is_above(instance, rsc);
     let (_, own) = scores.iter().find(|(instance, _)| is_own(*instance))?;
     if promoted(rsc) {
         return Some(format!("its promotion score is {own}"));
     }
-    // What an agent says nothing about has this.
+    // -1 is the default when the agent has set no promotion score.
     if *own == Score::new(-1) {
         return Some("its agent has not said that it can be promoted (promotion score -1)".into());
     }

@@ -1,4 +1,4 @@
-//! What the agents of a resource printed before they failed, from the nodes that ran them.
+//! Output of a resource's failed agent runs, fetched from the nodes that ran them.
 
 use serde_json::{Value, json};
 
@@ -13,10 +13,11 @@ use crate::{
     terms::DateTime,
 };
 
-/// So many lines of each run are shown; the log of the node has more.
+/// Maximum number of lines shown per run; the node's log has more.
 const LINES: usize = 10;
 
-/// Of everything in a resource, as long as its failure counts. Who may not ask, and who asks a file, gets nothing.
+/// Returns the agent output for the current failures of a resource and its members. Empty for
+/// unauthorized users and for CIB files.
 pub(crate) fn said(access: &mut dyn Access, asked: &Asked, top: RscIdx) -> Vec<Words> {
     let facts = &asked.outcome.facts;
     let inside = facts.descend(top);
@@ -48,7 +49,7 @@ pub(crate) fn said(access: &mut dyn Access, asked: &Asked, top: RscIdx) -> Vec<W
     words
 }
 
-/// For people.
+/// Formats the output as text.
 pub(crate) fn as_text(words: &[Words]) -> String {
     let mut out = String::new();
     for it in words {
@@ -71,7 +72,7 @@ pub(crate) fn as_text(words: &[Words]) -> String {
     out
 }
 
-/// For programs.
+/// Formats the output as JSON.
 pub(crate) fn as_json(words: &[Words]) -> Value {
     let one = |it: &Words| {
         json!({
@@ -91,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_lines_are_shown_with_where_and_when() {
+    fn shows_last_output_lines_with_node_and_time() {
         let words = Words {
             node: "h2".into(),
             rsc: "db".into(),

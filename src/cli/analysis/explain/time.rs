@@ -1,4 +1,4 @@
-//! What time alone will change: a failure that expires, a connection that is tried again, a date in a rule.
+//! Time-based changes: failure expiry, reconnection attempts and date rules.
 
 use super::{Asked, nodes, words};
 use crate::{
@@ -7,7 +7,7 @@ use crate::{
     xml::Element,
 };
 
-/// For a primitive and those it depends on, in sentences.
+/// Describes the time-based changes for a primitive and its dependencies.
 pub(super) fn told(asked: &Asked, chain: &[RscIdx]) -> Vec<String> {
     let mut said = Vec::new();
     for rsc in chain {
@@ -26,7 +26,7 @@ pub(super) fn told(asked: &Asked, chain: &[RscIdx]) -> Vec<String> {
     once
 }
 
-/// When nodes that it may not run on because of failures are open to it again.
+/// Describes when bans caused by failures expire.
 fn failures(asked: &Asked, rsc: RscIdx) -> Vec<String> {
     let facts = &asked.outcome.facts;
     let mut told = Vec::new();
@@ -60,7 +60,7 @@ fn failures(asked: &Asked, rsc: RscIdx) -> Vec<String> {
     told
 }
 
-/// When a remote node is called again.
+/// Describes when a remote node is reconnected.
 fn connection(asked: &Asked, rsc: RscIdx) -> Option<String> {
     let facts = &asked.outcome.facts;
     let it = &facts.rscs[rsc];
@@ -77,7 +77,7 @@ fn connection(asked: &Asked, rsc: RscIdx) -> Option<String> {
     ))
 }
 
-/// Dates in the rules of its location constraints that begin or end.
+/// Describes when date expressions in the resource's location constraints start or end.
 fn dates(asked: &Asked, rsc: RscIdx) -> Vec<String> {
     let family = nodes::family(&asked.outcome, rsc);
     let own = |id: &str| {
@@ -106,7 +106,7 @@ fn dates(asked: &Asked, rsc: RscIdx) -> Vec<String> {
             let text = match (verdict, next) {
                 (DateVerdict::NotYet, Some(next)) => format!("begins to count at {next}"),
                 (DateVerdict::InEffect, Some(next)) => format!("counts until {next}"),
-                // A `date_spec` comes round again.
+                // A `date_spec` recurs.
                 (DateVerdict::Expired, _) if date.get("operation") != Some("date_spec") => {
                     let end = date.get("end").map(|end| format!(" at {end}"));
                     format!("ended{}", end.unwrap_or_default())

@@ -1,5 +1,5 @@
-//! The answer to one question, however many parts the resource has: first what will happen, why, and what cures it; then what
-//! somebody may ask next.
+//! Composes the explanation of a resource with any number of members: planned outcome, cause and
+//! fix first, then further details.
 
 use super::{
     Asked, Shots, balanced,
@@ -18,40 +18,40 @@ use crate::{
     terms::{Role, Score},
 };
 
-/// So many groups of nodes, or of parts that fare alike, are spoken of.
+/// Maximum number of node groups or member groups to describe.
 const GROUPS: usize = 4;
-/// So many things that time changes.
+/// Maximum number of time-based changes to describe.
 const TIMES: usize = 2;
-/// So many ids are named; more are counted.
+/// Maximum number of ids to list; larger sets are counted.
 const IDS: usize = 3;
 
-/// Said of a node for which others wait.
+/// Suffix of the cause when resources wait for a joining node.
 const JOINS: &str = " is joining";
 
-/// What is said, in the order in which it is said.
+/// An explanation, in display order.
 pub(super) struct Told {
-    /// What will happen, and the root cause: the words in which everybody tells of it.
+    /// Planned outcome and root cause, as shared by all reports.
     pub(super) sentence: String,
-    /// The same, and what cures it.
+    /// `sentence` followed by the fix.
     pub(super) head: String,
-    /// How the cause is connected, other parts, other nodes, time: a sentence each.
+    /// One sentence each on the dependency path, other members, other nodes and time.
     pub(super) more: Vec<String>,
-    /// Ways to have it otherwise that are not in the first sentence.
+    /// Suggested changes that are not in `head`.
     pub(super) changes: Vec<Change>,
-    /// Those and the one that is.
+    /// All suggested changes, including the one in `head`.
     pub(super) all_changes: Vec<Change>,
     pub(super) root: Option<Root>,
     pub(super) times: Vec<String>,
 }
 
-/// Parts that fare alike for the same reason.
+/// Members with the same outcome and cause.
 struct Tale {
     members: Vec<RscIdx>,
     severity: u8,
     root: Option<Root>,
 }
 
-/// Of a resource with everything in it, or of one part.
+/// Explains a resource with all its members, or a single member.
 pub(super) fn of(
     asked: &Asked,
     trials: &mut Trials<'_>,
@@ -100,7 +100,7 @@ pub(super) fn of(
     }
     for tale in tales.iter().skip(1).take(GROUPS) {
         let told = sentence(outcome, top, tale, false);
-        // What was said is not said again.
+        // Do not repeat the cause.
         let known = first.root.as_ref().map(|root| format!(": {}.", root.why));
         let same = known.and_then(|why| told.strip_suffix(&why).map(str::to_owned));
         if let Some(same) = same {
@@ -116,7 +116,7 @@ pub(super) fn of(
             None => told,
         });
     }
-    // What is in a container belongs there.
+    // A bundled resource cannot run elsewhere.
     let at_home = outcome.facts.bundle_of(rsc).is_some();
     if !missing && only.is_none() && !at_home {
         let other = representative(outcome, top, rsc);
@@ -137,7 +137,7 @@ pub(super) fn of(
     let mut changes: Vec<Change> = cures.iter().skip(1).cloned().collect();
     if lost.is_empty() && (!missing || only.is_some()) && cures.is_empty() && !at_home {
         let other = representative(outcome, top, rsc);
-        // Instances that all have a place have nowhere else to go.
+        // If all instances are placed, there is nowhere to move them.
         if other != rsc || all.len() == 1 || outcome.facts.rscs[top].group().is_some() {
             let chain = if other == rsc { chain } else { &[other][..] };
             cures = change::moves(trials, chain, only);
@@ -155,7 +155,7 @@ pub(super) fn of(
     }
 }
 
-/// What ends the trouble of some parts, if they have one.
+/// Returns fixes for the members' problem, if they have one.
 fn cured(outcome: &Outcome, trials: &mut Trials<'_>, tale: &Tale) -> Vec<Change> {
     let rsc = tale.members[0];
     let fate = fate::of(outcome, rsc);
@@ -172,8 +172,9 @@ fn cured(outcome: &Outcome, trials: &mut Trials<'_>, tale: &Tale) -> Vec<Change>
     change::cures(trials, chain, &goal(outcome, rsc, &fate), why)
 }
 
-/// Whose coming back would end it, where no command of this shell does. No option is proposed in its place: without a quorum nothing
-/// can be written, and two parts that both went on would run everything twice.
+/// Names the nodes whose return would resolve a problem that no `crm` command fixes. No option
+/// change is suggested instead: nothing can be written without quorum, and two partitions that both
+/// continued would run every resource twice.
 fn back(outcome: &Outcome, tale: &Tale) -> Option<String> {
     let why = &tale.root.as_ref()?.why;
     let facts = &outcome.facts;
@@ -225,8 +226,7 @@ fn back(outcome: &Outcome, tale: &Tale) -> Option<String> {
     }
 }
 
-/// The same sentence about some parts of a resource as its explanation has, the worst first; each group of parts that fare alike
-/// has one.
+/// Returns the opening sentence for each group of `parts` with the same outcome, worst first.
 pub(super) fn about(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
     let tales = tales(outcome, top, parts);
     let whole = tales.len() == 1 && self::parts(outcome, top).len() == parts.len();
@@ -235,12 +235,13 @@ pub(super) fn about(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Str
         .collect()
 }
 
-/// The same about a primitive alone.
+/// Returns the opening sentence for a single primitive.
 pub(super) fn one(outcome: &Outcome, rsc: RscIdx) -> String {
     about(outcome, rsc, &[rsc]).concat()
 }
 
-/// The primitives that a person means. Of a bundle that is what runs in its containers, as long as these are well.
+/// Returns the primitives relevant to the user. For a bundle these are the resources inside the
+/// containers, as long as the containers are healthy.
 fn parts(outcome: &Outcome, top: RscIdx) -> Vec<RscIdx> {
     let facts = &outcome.facts;
     let mut all = facts.leaves(top);
@@ -255,7 +256,7 @@ fn parts(outcome: &Outcome, top: RscIdx) -> Vec<RscIdx> {
         }
         return inside;
     }
-    // An instance that nobody misses: others of the same clone run, or will.
+    // Omit spare instances if other instances of the clone run or will run.
     let runs = |rsc: &RscIdx| {
         !facts.rscs[*rsc].active.is_empty() || words::placed(outcome, *rsc).is_some()
     };
@@ -267,7 +268,7 @@ fn parts(outcome: &Outcome, top: RscIdx) -> Vec<RscIdx> {
     all
 }
 
-/// Parts with the same fate and the same cause together, the worst first.
+/// Groups members by outcome and cause, worst first.
 fn tales(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Tale> {
     let facts = &outcome.facts;
     let mut tales: Vec<Tale> = Vec::new();
@@ -277,7 +278,7 @@ fn tales(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Tale> {
         let active = !facts.rscs[*rsc].active.is_empty();
         let severity = fate.severity(active);
         let in_group = matches!(facts.rscs[top].kind, Kind::Group(_));
-        // Why each instance is where it is interests nobody as long as all are well.
+        // The placement of healthy instances needs no explanation.
         let root = (single || severity > 1 || in_group)
             .then(|| root::of(outcome, top, *rsc))
             .flatten();
@@ -297,7 +298,7 @@ fn tales(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Tale> {
             }),
         }
     }
-    // Who is promoted in place of another is the lesser news.
+    // Report a demotion before the promotion that replaces it.
     tales.sort_by_key(|tale| {
         let demoted = fate::of(outcome, tale.members[0]).does == Does::Demote;
         std::cmp::Reverse((tale.severity, demoted))
@@ -305,7 +306,7 @@ fn tales(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Tale> {
     tales
 }
 
-/// What some parts are, what becomes of them, and why.
+/// Describes the state, planned outcome and cause of a group of members.
 fn sentence(outcome: &Outcome, top: RscIdx, tale: &Tale, whole: bool) -> String {
     let ids: Vec<&str> = tale
         .members
@@ -337,7 +338,7 @@ fn sentence(outcome: &Outcome, top: RscIdx, tale: &Tale, whole: bool) -> String 
     }
     let mut told = fate::told(outcome, &subject, &tale.members, many);
     if let Some(root) = &tale.root {
-        // It has just been named.
+        // Avoid repeating the subject's name.
         let own = root.why.strip_prefix(&format!("{subject} "));
         let own = own.filter(|_| !many).map(|why| format!("it {why}"));
         told.push_str(&format!(": {}", own.as_ref().unwrap_or(&root.why)));
@@ -345,14 +346,14 @@ fn sentence(outcome: &Outcome, top: RscIdx, tale: &Tale, whole: bool) -> String 
     told + "."
 }
 
-/// What a cure must bring about.
+/// Returns the goal that a fix must achieve.
 fn goal(outcome: &Outcome, rsc: RscIdx, fate: &Fate) -> Goal {
     let active = !outcome.facts.rscs[rsc].active.is_empty();
     match fate.does {
         _ if fate.care != Care::Managed => Goal::Managed,
         Does::Demote => Goal::Promoted,
         _ if fate.is_missing(active) && !(fate.blocked && fate.does == Does::Stop) => {
-            // Where other instances run it is about this one's node.
+            // If other instances run, the goal is this instance's node.
             let own = fate.from.or(fate.to);
             match own.filter(|_| !taken(outcome, rsc).is_empty()) {
                 Some(own) => Goal::On(words::name(outcome, own).to_owned()),
@@ -363,7 +364,8 @@ fn goal(outcome: &Outcome, rsc: RscIdx, fate: &Fate) -> Goal {
     }
 }
 
-/// Who stands for the whole where it is asked why it is not on more nodes: an instance without a place, if there is one.
+/// Picks the instance used to explain why a clone does not run on more nodes: an unplaced one, if
+/// any.
 fn representative(outcome: &Outcome, top: RscIdx, rsc: RscIdx) -> RscIdx {
     let facts = &outcome.facts;
     let mut all = facts.leaves(top).into_iter();
@@ -383,7 +385,7 @@ fn nodes_of(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<OfNode
         .collect()
 }
 
-/// Names of nodes on which it, or another instance of it, is to run.
+/// Returns the names of the nodes on which the resource or another instance of it will run.
 fn taken(outcome: &Outcome, rsc: RscIdx) -> Vec<&str> {
     let facts = &outcome.facts;
     let same = outcome.placed.iter().filter(|(other, _)| {
@@ -394,7 +396,7 @@ fn taken(outcome: &Outcome, rsc: RscIdx) -> Vec<&str> {
         .collect()
 }
 
-/// Why not on the one node that was asked about; nothing where it is to run there.
+/// Explains why the resource does not run on the queried node; `None` if it will run there.
 fn alone(outcome: &Outcome, rsc: RscIdx, node: &OfNode) -> Option<String> {
     let taken = taken(outcome, rsc);
     if taken.contains(&node.name.as_str()) {
@@ -408,7 +410,7 @@ fn alone(outcome: &Outcome, rsc: RscIdx, node: &OfNode) -> Option<String> {
     })
 }
 
-/// What speaks against a node, and whether that is final.
+/// Returns whether a node is ruled out entirely, and why it was not chosen.
 fn against(outcome: &Outcome, rsc: RscIdx, node: &OfNode, best: Option<&str>) -> (bool, String) {
     match (&node.obstacle, node.score) {
         (Some((why, cure)), _) => {
@@ -434,14 +436,14 @@ fn against(outcome: &Outcome, rsc: RscIdx, node: &OfNode, best: Option<&str>) ->
     }
 }
 
-/// Why not on other nodes; those with the same reason together.
+/// Explains why other nodes were not chosen, grouped by reason.
 fn elsewhere(outcome: &Outcome, rsc: RscIdx, known: &str) -> Vec<String> {
     let taken = taken(outcome, rsc);
     let active = outcome.facts.rscs[rsc].active.iter();
     let left: Vec<&str> = active.map(|node| words::name(outcome, *node)).collect();
     let mut groups: Vec<(bool, String, Vec<String>)> = Vec::new();
     for node in nodes_of(outcome, rsc, None) {
-        // Why it leaves a node was said.
+        // Why it leaves its node has already been explained.
         if taken.contains(&node.name.as_str())
             || (!known.is_empty() && left.contains(&node.name.as_str()))
         {
@@ -471,7 +473,7 @@ fn elsewhere(outcome: &Outcome, rsc: RscIdx, known: &str) -> Vec<String> {
     told
 }
 
-/// Why an instance of a promotable clone is promoted, or not.
+/// Explains why an instance of a promotable clone is or is not promoted.
 fn promoted(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
     words::placed(outcome, rsc)?;
     let why = root::promotion(outcome, rsc)?;
@@ -482,7 +484,8 @@ fn promoted(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
     Some(format!("It is {not}to be promoted: {why}."))
 }
 
-/// Lost nodes without whose end it is started nowhere. As long as there is one, no constraint changes where it runs.
+/// Returns the lost nodes that must be fenced before the resource can start. While there is one, no
+/// constraint affects its placement.
 fn waits_for(asked: &Asked, rsc: RscIdx) -> Vec<&Shots> {
     let facts = &asked.outcome.facts;
     let it = &facts.rscs[rsc];

@@ -1,4 +1,5 @@
-//! Why each action of a plan is in it: what required it, what it waits for; and what has to be done, but can't be.
+//! Explains a transition: why each action is required, what it waits for, and which required
+//! actions are blocked.
 
 use std::collections::BTreeSet;
 
@@ -15,10 +16,11 @@ use crate::{
     terms::DateTime,
 };
 
-/// So many reasons are told of one action; programs get all of them.
+/// Maximum number of reasons shown per action; JSON output has all of them.
 const REASONS: usize = 4;
 
-/// The plan that follows from a CIB, as text and for programs; `name` is that of a saved input.
+/// Explains the transition computed from a CIB, as text and JSON. `name` identifies a saved
+/// scheduler input.
 pub(crate) fn explain(asked: &Asked, name: Option<&str>) -> (String, Value) {
     let outcome = &asked.outcome;
     let steps = in_order(&outcome.graph);
@@ -72,7 +74,7 @@ pub(crate) fn explain(asked: &Asked, name: Option<&str>) -> (String, Value) {
     (text, json)
 }
 
-/// What is not to run anywhere is not said to be kept from it.
+/// Whether the action belongs to an unplaced resource. Such actions are not reported as blocked.
 fn is_nowhere(outcome: &Outcome, action: &ActionCause) -> bool {
     outcome.whom(action.action).is_some_and(|whom| {
         whom.node.is_none()
@@ -118,7 +120,7 @@ fn short(asked: &Asked, name: Option<&str>) -> String {
     out
 }
 
-/// One action with its reasons.
+/// Formats an action with its reasons.
 fn told(outcome: &Outcome, step: &Action) -> String {
     let mut out = format!("{:>4} {}", step.id.0, words::action(outcome, step.id));
     if step.kind == ActionKind::Pseudo {
@@ -153,7 +155,7 @@ fn told(outcome: &Outcome, step: &Action) -> String {
     out
 }
 
-/// Why an action has to be done, or can't be: its own causes, then other actions.
+/// Returns why an action is required or blocked: direct causes first, then other actions.
 pub(super) fn reasons(outcome: &Outcome, action: &ActionCause, effect: Effect) -> Vec<String> {
     let own = action.causes.iter().filter(|it| it.0 == effect);
     let mut found: Vec<String> = Vec::new();
@@ -186,7 +188,8 @@ fn inputs(graph: &Graph, id: ActionId) -> Vec<u32> {
     inputs.map(|input| input.0).collect()
 }
 
-/// Every action after those it waits for, else by number. What waits for itself, or for nothing real, comes last.
+/// Sorts actions topologically, then by number. Actions in a cycle or with unknown inputs come
+/// last.
 fn in_order(graph: &Graph) -> Vec<&Action> {
     let mut left: Vec<_> = graph.synapses.iter().collect();
     left.sort_by_key(|it| it.action.id);

@@ -1,4 +1,4 @@
-//! Causes in words, each with the id of what it came from.
+//! Renders causes as text, each with the id of its source.
 
 use serde_json::{Value, json};
 
@@ -13,37 +13,37 @@ use crate::{
     terms::{AgentName, DateTime, ExecStatus, OcfExit, OpKey, Role, Score, Verb, span},
 };
 
-/// No other attempt ends well before somebody has done something on that node.
+/// Marks a failure that recurs until the operator installs something on the node.
 pub(super) const NOT_INSTALLED: &str = "is not installed there";
 
-/// Its agent.
+/// Returns a resource's agent.
 pub(super) fn agent(outcome: &Outcome, rsc: RscIdx) -> AgentName {
     let agent = &outcome.facts.rscs[rsc].agent;
     AgentName::new(&agent.class, agent.provider.as_deref(), &agent.kind)
 }
 
-/// The id of a resource.
+/// Returns a resource's id.
 pub(super) fn id(outcome: &Outcome, rsc: RscIdx) -> &str {
     outcome.facts.rscs[rsc].id.as_str()
 }
 
-/// The name of a node.
+/// Returns a node's name.
 pub(super) fn name(outcome: &Outcome, node: NodeIdx) -> &str {
     outcome.facts.nodes[node].name.as_str()
 }
 
-/// A resource as people know it: what nobody wrote belongs to a bundle, and has its name.
+/// Returns a resource's display name. Implicit bundle components use the bundle's id.
 pub(super) fn known(outcome: &Outcome, rsc: RscIdx) -> &str {
     id(outcome, outcome.facts.bundle_of(rsc).unwrap_or(rsc))
 }
 
-/// Where a primitive is to be.
+/// Returns the node on which a primitive is placed.
 pub(super) fn placed(outcome: &Outcome, rsc: RscIdx) -> Option<NodeIdx> {
     let found = outcome.placed.iter().find(|(placed, _)| *placed == rsc);
     found.and_then(|(_, node)| *node)
 }
 
-/// Names with commas, the last one with `and`.
+/// Joins names with commas and a final `and`.
 pub(super) fn listed(names: &[&str]) -> String {
     match names {
         [] => String::new(),
@@ -52,7 +52,7 @@ pub(super) fn listed(names: &[&str]) -> String {
     }
 }
 
-/// Said of a resource on which another one depends, when no place was found for it.
+/// Returns the suffix for a dependency that could not be placed, or an empty string.
 pub(super) fn nowhere(outcome: &Outcome, with: RscIdx) -> &'static str {
     let mut open = vec![with];
     while let Some(rsc) = open.pop() {
@@ -64,7 +64,7 @@ pub(super) fn nowhere(outcome: &Outcome, with: RscIdx) -> &'static str {
     ", which runs nowhere"
 }
 
-/// A contribution in words, for somebody who asks about `rsc`.
+/// Describes a score contribution from the point of view of `rsc`.
 pub(super) fn contribution(outcome: &Outcome, found: &Contribution, rsc: RscIdx) -> String {
     let mut text = cause(outcome, &found.cause);
     if found.rsc != rsc && !matches!(found.cause, Cause::Meta { .. }) {
@@ -73,7 +73,7 @@ pub(super) fn contribution(outcome: &Outcome, found: &Contribution, rsc: RscIdx)
     text
 }
 
-/// A cause in words.
+/// Describes a cause.
 pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
     let id = |rsc: &RscIdx| id(outcome, *rsc);
     let node = |node: &NodeIdx| name(outcome, *node);
@@ -198,7 +198,8 @@ pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
     }
 }
 
-/// Failures of a connection count for the machine that it leads to, which may be well itself.
+/// Returns the resource that actually failed. Connection failures count against the guest, which
+/// may itself be healthy.
 fn who_failed(outcome: &Outcome, rsc: RscIdx) -> RscIdx {
     let facts = &outcome.facts;
     let query = FailQuery {
@@ -217,7 +218,7 @@ fn who_failed(outcome: &Outcome, rsc: RscIdx) -> RscIdx {
     }
 }
 
-/// What a meta attribute allows.
+/// Describes the limit set by a meta attribute.
 fn limit(outcome: &Outcome, rsc: RscIdx, name: &str) -> String {
     let whose = known(outcome, rsc);
     let it = &outcome.facts.rscs[rsc];
@@ -236,7 +237,7 @@ fn limit(outcome: &Outcome, rsc: RscIdx, name: &str) -> String {
     }
 }
 
-/// What the agent said when it failed, if the last failure of this operation is still known.
+/// Returns the agent's exit reason, if the operation's last failure is still recorded.
 fn exit_reason<'a>(
     outcome: &'a Outcome,
     rsc: RscIdx,
@@ -256,13 +257,13 @@ fn exit_reason<'a>(
     entry.get("exit-reason").filter(|text| !text.is_empty())
 }
 
-/// A cause for programs: its kind, the id of what it came from, and the words.
+/// Formats a cause as JSON: its kind, source id and description.
 pub(super) fn cause_json(outcome: &Outcome, found: &Cause) -> Value {
     let (kind, from) = kind(outcome, found);
     json!({ "kind": kind, "from": from, "cause": cause(outcome, found) })
 }
 
-/// What a failure means for who has to end it: that it was a "hard error" helps nobody.
+/// Describes a failure in terms the operator can act on, rather than as a "hard error".
 fn result(agent: &AgentName, rc: i32, status: i32) -> String {
     let status = ExecStatus::from_code(status).filter(|status| status.code() > 0);
     if status == Some(ExecStatus::NotInstalled) || OcfExit(rc) == OcfExit::NOT_INSTALLED {
@@ -326,7 +327,7 @@ fn kind(outcome: &Outcome, cause: &Cause) -> (&'static str, Option<String>) {
     }
 }
 
-/// A cause with what it gives.
+/// Describes a cause together with its score.
 pub(super) fn gives(cause: &str, score: Score) -> String {
     if let Some(stays) = cause.strip_suffix("(resource-stickiness)") {
         format!("{stays}(resource-stickiness={score})")
@@ -341,7 +342,7 @@ pub(super) fn gives(cause: &str, score: Score) -> String {
 
 fn threshold_reached(id: &str, count: Score, threshold: Score, last_failure_s: i64) -> String {
     if count.is_infinite() {
-        // A start that fails is not tried again on the same node, unless start-failure-is-fatal says so.
+        // A failed start is not retried on the same node, unless `start-failure-is-fatal` is false.
         return format!("{id} failed there for good{}", last_at(last_failure_s));
     }
     let times = if count == Score::new(1) {
@@ -353,7 +354,7 @@ fn threshold_reached(id: &str, count: Score, threshold: Score, last_failure_s: i
     format!("migration-threshold {threshold} is reached: {id} failed {times}{last}")
 }
 
-/// What nodes have in common ends before this.
+/// Separates the text that nodes can share from the node-specific failure time.
 pub(super) const LAST_AT: &str = ", last at ";
 
 fn last_at(time_s: i64) -> String {
@@ -364,7 +365,7 @@ fn last_at(time_s: i64) -> String {
     }
 }
 
-/// What a place means, and what speaks for it.
+/// Describes a placement and its main reason.
 fn placement(outcome: &Outcome, rsc: RscIdx, from: Option<NodeIdx>, to: Option<NodeIdx>) -> String {
     let id = id(outcome, rsc);
     let Some(to) = to else {
@@ -384,7 +385,7 @@ fn placement(outcome: &Outcome, rsc: RscIdx, from: Option<NodeIdx>, to: Option<N
     text
 }
 
-/// What failed, in detail if that is known.
+/// Describes the failure behind a recovery, in detail if known.
 fn recovery(outcome: &Outcome, rsc: RscIdx) -> String {
     let handled = outcome.facts.handled.iter().rev();
     let mut of_this = handled.filter(|(whose, _, _)| *whose == rsc);
@@ -394,7 +395,7 @@ fn recovery(outcome: &Outcome, rsc: RscIdx) -> String {
     }
 }
 
-/// What speaks most for a node.
+/// Returns the largest positive contribution to a node's score.
 pub(super) fn best(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Option<(Score, String)> {
     let found = outcome.causes.of_score(rsc, node);
     let best = found
@@ -404,7 +405,7 @@ pub(super) fn best(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Option<(Sco
     Some((best.score, contribution(outcome, best, rsc)))
 }
 
-/// An action of the plan in words: `start of db on h2`.
+/// Describes a planned action, for example `start of db on h2`.
 pub(super) fn action(outcome: &Outcome, number: ActionId) -> String {
     let Some(whom) = outcome.whom(number) else {
         return format!("action {number}");
@@ -434,7 +435,7 @@ pub(super) fn action(outcome: &Outcome, number: ActionId) -> String {
     }
 }
 
-/// A role, where it says more than that something runs.
+/// Formats a role as a suffix if it is promoted or unpromoted.
 pub(super) fn role(role: Role) -> String {
     match role {
         Role::Promoted | Role::Unpromoted => format!(" ({role})"),

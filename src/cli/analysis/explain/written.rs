@@ -1,5 +1,5 @@
-//! Constraints as people wrote them: a set inside one has an id that the configuration's language never shows, and a rule says more
-//! by its expressions than by its id.
+//! Maps causes back to constraints as configured. Resource set ids never appear in crm syntax, and
+//! a rule's expressions are more informative than its id.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -9,7 +9,7 @@ use crate::{
     xml::Element,
 };
 
-/// Puts the id of the constraint wherever a cause has that of a set in it.
+/// Replaces resource set ids in causes with the id of the enclosing constraint.
 pub(super) fn name(causes: &mut Causes, root: &Element) {
     let constraints = root.descend(&["configuration", "constraints"]);
     let constraints = constraints.into_iter().flat_map(Element::children);
@@ -26,7 +26,7 @@ pub(super) fn name(causes: &mut Causes, root: &Element) {
         known: BTreeMap::new(),
     };
     let rename = |id: &mut Arc<str>| {
-        // An ordering of which one is enough has a word in front.
+        // The id of a `require-all=false` ordering has a prefix.
         let bare = id.rsplit(':').next().unwrap_or(id);
         let name = sets.get(bare).copied().unwrap_or(bare);
         if name != &**id {
@@ -56,7 +56,7 @@ pub(super) fn name(causes: &mut Causes, root: &Element) {
     consequences.for_each(|it| it.constraint.iter_mut().for_each(rename));
 }
 
-/// Rules of location constraints in the configuration's language. It is asked only where there is such a cause.
+/// Renders location rules in crm syntax. The document is built only when a cause needs it.
 struct Rules<'a> {
     configuration: Option<&'a Element>,
     document: Option<Document>,
@@ -64,7 +64,7 @@ struct Rules<'a> {
 }
 
 impl Rules<'_> {
-    /// The expressions of a rule.
+    /// Returns the expressions of a rule.
     fn text(&mut self, constraint: &str, rule: &Arc<str>) -> Option<Arc<str>> {
         if let Some(known) = self.known.get(rule) {
             return known.clone();
@@ -87,7 +87,7 @@ impl Rules<'_> {
     }
 }
 
-/// What a rule of a statement says, without its role and its score.
+/// Extracts a rule's expressions from a statement, without its role and score.
 fn expressions(statement: &str, at: usize) -> Option<String> {
     let words: Vec<&str> = statement.split_whitespace().collect();
     let mut clauses = words.split(|word| *word == "rule").skip(1);
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_is_told_by_its_expressions() {
+    fn describes_rule_by_its_expressions() {
         let statement = "location l web \\\n    rule $role=Promoted 10: a eq 1 and b eq 2 \\\n    rule #uname eq h1";
         let said = |at| expressions(statement, at);
         assert_eq!(said(0).as_deref(), Some("a eq 1 and b eq 2"));

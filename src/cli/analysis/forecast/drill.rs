@@ -1,5 +1,6 @@
-//! What if this machine fails? The loss is put into a copy of the CIB as the coordinator would write it, and the cluster
-//! carries out what it decides: each resource then survives, moves, or is lost, with the reason.
+//! Failure drill: simulates the loss of nodes. The loss is written to a copy of the CIB as the
+//! coordinator would write it, and the resulting transitions are simulated. Each resource survives,
+//! moves, or is lost for a stated reason.
 
 use std::collections::BTreeMap;
 
@@ -19,89 +20,89 @@ use crate::{
     xml::Element,
 };
 
-/// A failure to be tried.
+/// A failure scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Failure {
-    /// What people call it.
+    /// Display name.
     pub(crate) name: String,
     /// The nodes that fail together.
     pub(crate) nodes: Vec<String>,
-    /// Whether the others are a majority; unknown offline.
+    /// Whether the remaining nodes have quorum; `None` when working on a file.
     pub(crate) quorate: Option<bool>,
 }
 
-/// What becomes of one primitive.
+/// Outcome for one primitive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Fate {
-    /// It is not touched.
+    /// Unaffected.
     Stays,
-    /// Instances are lost, others are left.
+    /// Some instances are lost and others remain.
     Fewer {
-        /// Where it runs then.
+        /// Nodes on which it still runs.
         on: Vec<String>,
-        /// So many instances ran before.
+        /// Number of instances before the failure.
         before: usize,
     },
-    /// It runs elsewhere.
+    /// Recovered on other nodes.
     Moves {
-        /// Where it ran.
+        /// Nodes before the failure.
         from: Vec<String>,
-        /// Where it runs then.
+        /// Nodes after recovery.
         to: Vec<String>,
     },
-    /// Its promoted role is elsewhere.
+    /// Promoted on other nodes.
     Promotes {
-        /// Where it is then.
+        /// Nodes on which it is promoted after recovery.
         on: Vec<String>,
     },
-    /// It runs, but nowhere promoted.
+    /// Still running, but with no promoted instance.
     Unpromoted {
-        /// Where it runs then.
+        /// Nodes on which it still runs.
         on: Vec<String>,
     },
-    /// It does not run any more.
+    /// No longer running.
     Lost {
-        /// Why.
+        /// Reason why it is not recovered.
         why: String,
     },
 }
 
 impl Fate {
-    /// Something is not there any more that was there.
+    /// Whether the resource or its promoted role is lost.
     pub(crate) fn is_lost(&self) -> bool {
         matches!(self, Fate::Lost { .. } | Fate::Unpromoted { .. })
     }
 }
 
-/// What is left of a node's capacity: node, what, left, of how much.
+/// Remaining capacity: node, utilization attribute, remaining amount and total.
 pub(crate) type Left = (String, String, i64, i64);
 
-/// What comes of a failure.
+/// Result of a drill.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Verdict {
-    /// What failed.
+    /// The simulated failure.
     pub(crate) failure: Failure,
-    /// Each primitive that ran.
+    /// Outcome for each primitive that was running.
     pub(crate) fates: Vec<(String, Fate)>,
-    /// How long they are away.
+    /// Downtime of the affected resources.
     pub(crate) interruptions: Vec<Interruption>,
     /// Nodes that are fenced.
     pub(crate) fenced: Vec<String>,
-    /// What is left of capacities, where they count.
+    /// Remaining capacities, if the placement strategy uses them.
     pub(crate) capacity: Vec<Left>,
     /// When the recovery of each primitive on the failed nodes begins.
     pub(crate) waits: std::collections::BTreeMap<String, crate::cli::analysis::takeover::Wait>,
 }
 
 impl Verdict {
-    /// What is lost.
+    /// Returns the lost resources.
     pub(crate) fn lost(&self) -> impl Iterator<Item = &str> {
         let lost = self.fates.iter().filter(|(_, fate)| fate.is_lost());
         lost.map(|(rsc, _)| rsc.as_str())
     }
 }
 
-/// Try it.
+/// Simulates a failure.
 pub(crate) fn drill(
     cib: &Element,
     failure: &Failure,
@@ -121,7 +122,8 @@ pub(crate) fn drill(
     let Some((coordinator, _)) = survivors.first() else {
         return Ok(nothing_left(failure, &standing));
     };
-    // Without a device the policy does nothing at all there, and each node stops what it runs when its lease ends.
+    // Without a fence device the policy engine schedules nothing, and each node stops its resources
+    // when its run lease expires.
     let fences = before.options.fencing_enabled
         && (before.fence_device_known || failure.quorate != Some(false));
     let alone = before.options.fencing_enabled && !fences;
@@ -133,7 +135,8 @@ pub(crate) fn drill(
         if fences {
             draft.set_membership(node, false, true)?;
         } else {
-            // Without fencing the loss is written when it is proven, and then nothing of the node counts any more.
+            // Without fencing, the loss is written once it is proven, and the node's state is
+            // discarded.
             draft.take_down(node, None)?;
         }
     }
@@ -156,7 +159,7 @@ pub(crate) fn drill(
     })
 }
 
-/// The same cluster, with the option off whatever it says.
+/// Returns a copy of the CIB with fencing disabled.
 fn without_fencing(cib: &Element) -> Element {
     const OPTION: &str = "stonith-enabled";
     let mut cib = cib.clone();
@@ -166,7 +169,7 @@ fn without_fencing(cib: &Element) -> Element {
         let known = pairs.filter(|pair| pair.get("name") == Some(OPTION));
         known.for_each(|pair| pair.set("value", "false"));
     }
-    // Where nobody set it, it is on. What stands last counts least.
+    // Fencing is enabled by default. The last set has the lowest precedence.
     let pair = Element::new("nvpair")
         .with("id", "drill-fencing")
         .with("name", OPTION)
@@ -200,7 +203,7 @@ fn names(nodes: &BTreeMap<String, Role>, promoted: bool) -> Vec<String> {
 
 fn fate(rsc: &str, before: &BTreeMap<String, Role>, played: &Played, failure: &Failure) -> Fate {
     let mut after = played.ends.get(rsc).cloned().unwrap_or_default();
-    // As long as nobody may prove the loss, the cluster takes it for running there.
+    // Until the loss can be proven, the cluster considers the resource active on the lost node.
     let listed = after.len();
     after.retain(|node, _| !failure.nodes.contains(node));
     let (from, to) = (names(before, false), names(&after, false));
@@ -245,7 +248,7 @@ fn fenced(played: &Played) -> Vec<String> {
     nodes
 }
 
-/// What nodes have left when everything runs that is to run.
+/// Returns each node's remaining capacity once all planned resources run.
 fn capacity(outcome: &Outcome) -> Vec<Left> {
     let facts: &Facts = &outcome.facts;
     if facts.options.placement_strategy == PlacementStrategy::Default {

@@ -1,14 +1,14 @@
-//! What a failure does to a resource, in words.
+//! Text for the outcome of a drill for one resource.
 
 use super::{Fate, Interruption, Verdict};
 use crate::terms::span;
 
-/// Names in a sentence.
+/// Joins names with `and`.
 pub(crate) fn list(nodes: &[String]) -> String {
     nodes.join(" and ")
 }
 
-/// What becomes of a resource, in a few words.
+/// Describes a resource's outcome briefly.
 pub(crate) fn fate_text(fate: &Fate) -> String {
     match fate {
         Fate::Stays => "survives".to_owned(),
@@ -28,7 +28,7 @@ pub(crate) fn fate_text(fate: &Fate) -> String {
     }
 }
 
-/// For how long it is away, behind that.
+/// Describes a resource's downtime, as a suffix to its outcome.
 pub(crate) fn away(verdict: &Verdict, rsc: &str) -> String {
     let found = verdict.interruptions.iter().find(|it| it.rsc == rsc);
     let Some(it) = found else {

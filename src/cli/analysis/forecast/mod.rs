@@ -1,8 +1,9 @@
-//! What will happen: the cluster's own decisions, carried out on a copy until nothing is left to do.
-//! Enters: a CIB as it is, as it would be, and the time.
-//! Leaves: what is done in which order, where everything is in the end, what is interrupted and for how long, and what
-//! an operator should think about first.
-//! May touch: nothing; pure. The policy is the coordinator's, carrying out is the simulation's.
+//! Forecast: simulates the cluster's transitions on a copy of the CIB until it converges.
+//!
+//! Inputs: the current CIB, the changed CIB and the time.
+//! Outputs: the ordered actions, the final placement, the expected downtime and warnings for the
+//! operator.
+//! Side effects: none; pure. Uses the coordinator's policy engine and the simulator's execution.
 
 mod drill;
 mod fates;
@@ -33,27 +34,27 @@ use crate::{
     xml::{Element, digest},
 };
 
-/// What a change of the configuration would lead to.
+/// Predicted effect of a configuration change.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Forecast {
-    /// Objects of the configuration.
+    /// Changed configuration objects.
     pub(crate) objects: Vec<Object>,
-    /// What is done, as the summaries of the transitions say it, in their order.
+    /// Summary lines of the transitions, in order.
     pub(crate) deeds: Vec<String>,
-    /// So many actions.
+    /// Number of actions.
     pub(crate) actions: usize,
-    /// What is not there for a time.
+    /// Expected downtime.
     pub(crate) interruptions: Vec<Interruption>,
-    /// What should be thought about.
+    /// Warnings for the operator.
     pub(crate) rails: Vec<Rail>,
-    /// Nothing is left to do in the end.
+    /// Whether the cluster converges.
     pub(crate) settles: bool,
-    /// So many actions are due without the change, too.
+    /// Number of actions that are due even without the change.
     pub(crate) due_anyway: usize,
 }
 
 impl Forecast {
-    /// Two that say the same have the same, however long it may take.
+    /// Returns a digest of the actions and warnings, ignoring durations.
     pub(crate) fn digest(&self) -> String {
         let rails = self.rails.iter().map(ToString::to_string);
         let said: Vec<String> = self.deeds.iter().cloned().chain(rails).collect();
@@ -61,8 +62,7 @@ impl Forecast {
     }
 }
 
-/// What becomes of `old` when it is changed to the first of these steps and, when all is done that follows from that, gets the
-/// configuration of the next.
+/// Forecasts the effect of applying `steps` to `old`, letting the cluster converge after each step.
 pub(crate) fn forecast(
     old: &Element,
     steps: &[Element],

@@ -1,5 +1,5 @@
-//! The objects that a change is about, as people think of them: a resource that went into a group is not gone, and what is new
-//! in a new group is new.
+//! The objects affected by a change, from the user's point of view: a resource moved into a group
+//! is changed rather than deleted, and new members of a new group are listed as added.
 
 use std::fmt;
 
@@ -12,16 +12,16 @@ use crate::{
     xml::Element,
 };
 
-/// One object.
+/// A changed object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Object {
-    /// Which, and what happens to it.
+    /// The object's id and the kind of change.
     #[serde(flatten)]
     pub(crate) touched: Touched,
-    /// The group, clone or bundle that it goes into.
+    /// The group, clone or bundle that the object moves into.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) into: Option<String>,
-    /// The one that it was in.
+    /// The group, clone or bundle that the object moves out of.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) out_of: Option<String>,
 }
@@ -37,7 +37,7 @@ impl fmt::Display for Object {
     }
 }
 
-/// Those of the patch that leads from one CIB to the other, each once.
+/// Returns the objects affected by the patch from `old` to `new`, without duplicates.
 pub(super) fn objects(patch: &Patch, old: &Element, new: &Element) -> Vec<Object> {
     let mut found: Vec<Object> = Vec::new();
     let mut note = |object: Object| {
@@ -63,7 +63,7 @@ pub(super) fn objects(patch: &Patch, old: &Element, new: &Element) -> Vec<Object
     found
 }
 
-/// What is there before and after was changed, and perhaps moved.
+/// Marks a resource that exists in both CIBs as changed, and records a change of parent.
 fn placed(touched: Touched, old: &Element, new: &Element) -> Object {
     let place = |root| {
         let (_, parent) = resource(root, &touched.id)?;
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_into_a_group_is_not_gone() {
+    fn resource_moved_into_group_is_not_reported_as_deleted() {
         let (vip, db) = ("<primitive id='vip'/>", "<primitive id='db'/>");
         let app = format!("<group id='app'>{vip}{db}</group>");
         assert_eq!(told(vip, &app), "~vip (into app) +db +app");

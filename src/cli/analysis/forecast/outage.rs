@@ -1,5 +1,5 @@
-//! What is interrupted, and for how long: each action gets a begin and an end from what it waits for and from how long the
-//! like of it took; a service is away while nothing of it is active.
+//! Downtime estimation. Each action's start and end time follow from its dependencies and from past
+//! durations. A service is down while no instance of it is active.
 //!
 //! ```text
 //!   stop db on n1   |=====|
@@ -20,28 +20,28 @@ use crate::{
     terms::{Role, Verb},
 };
 
-/// A service that is away for a time.
+/// Downtime of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Interruption {
-    /// The primitive.
+    /// Id of the primitive.
     pub(crate) rsc: String,
-    /// Only its promoted role.
+    /// Whether only the promoted role is interrupted.
     pub(crate) promoted: bool,
-    /// For so long in all; none when it does not come back.
+    /// Total downtime; `None` if the service is not restored.
     pub(crate) ms: Option<u64>,
-    /// The time of every step in it is known from the past.
+    /// Whether every step has a recorded duration.
     pub(crate) known: bool,
-    /// So long it would take if every step used up its timeout.
+    /// Downtime if every step takes its full timeout.
     pub(crate) worst_ms: u64,
-    /// A node is fenced meanwhile, which takes its own time.
+    /// Whether a node is fenced during the downtime, which adds to it.
     pub(crate) fencing: bool,
 }
 
-/// Something begins or ends to be active.
+/// A resource becomes active or inactive.
 enum Event {
     Up(String, String, bool),
     Down(String, String, bool),
-    /// Everything on a node.
+    /// All resources on a node become inactive.
     Lost(String),
 }
 
@@ -52,7 +52,7 @@ struct Moment {
     known: bool,
 }
 
-/// What is away while these decisions are carried out.
+/// Returns the downtime caused by these transitions.
 pub(crate) fn interruptions(
     standing: &Standing,
     rounds: &[Round],
@@ -61,7 +61,7 @@ pub(crate) fn interruptions(
     interruptions_after(&[], standing, rounds, times)
 }
 
-/// The same, after these nodes are gone.
+/// Returns the downtime caused by the loss of these nodes and the transitions that follow.
 pub(crate) fn interruptions_after(
     lost: &[String],
     standing: &Standing,
@@ -112,7 +112,7 @@ fn in_graphs(
         begin += usual.values().map(|(_, to)| *to).max().unwrap_or(0);
         worst += longest.values().map(|(_, to)| *to).max().unwrap_or(0);
     }
-    // What happens at one moment stays in the order of the graph.
+    // The sort is stable, so simultaneous events keep their graph order.
     moments.sort_by_key(|moment| moment.ms);
     let mut found = Vec::new();
     for promoted in [false, true] {
@@ -126,7 +126,7 @@ fn in_graphs(
             found.extend(away(rsc, promoted, there, &moments, fencing));
         }
     }
-    // What is away as a whole need not be said to be away in one role, too.
+    // Omit the promoted role of a resource that is down entirely.
     let whole: BTreeSet<String> = found
         .iter()
         .filter(|it| !it.promoted)
@@ -185,7 +185,8 @@ fn away(
     })
 }
 
-/// What an action does to what is active, and whether when it ends or when it begins.
+/// Returns the events that an action causes. The flag is true if an event occurs at the action's
+/// end rather than its start.
 fn events(action: &Action) -> Vec<(Event, bool)> {
     let Some(node) = action.node.as_ref().map(|node| node.name.to_string()) else {
         return Vec::new();
@@ -209,7 +210,7 @@ fn events(action: &Action) -> Vec<(Event, bool)> {
     }
 }
 
-/// Actions, each after all it waits for.
+/// Returns the actions in topological order.
 fn in_order(graph: &Graph) -> Vec<&Action> {
     let mut done: BTreeSet<ActionId> = BTreeSet::new();
     let mut order = Vec::new();
@@ -228,7 +229,8 @@ fn in_order(graph: &Graph) -> Vec<&Action> {
     }
 }
 
-/// When each action begins and ends. What waits for something that is not in the graph never begins, and is left out.
+/// Returns each action's start and end time. Actions that depend on one outside the graph never
+/// start and are omitted.
 fn timeline(graph: &Graph, ms: impl Fn(&Action) -> u64) -> BTreeMap<ActionId, (u64, u64)> {
     let inputs: BTreeMap<ActionId, &[ActionId]> = graph
         .synapses
@@ -312,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_lasts_from_the_first_stop_to_the_last_start() {
+    fn move_downtime_spans_first_stop_to_last_start() {
         let steps: [(&str, &str, &str, &[u32]); 4] = [
             ("db", "start", "n2", &[2, 3]),
             ("fs", "stop", "n1", &[3]),
@@ -339,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn another_instance_or_a_live_migration_leaves_no_gap() {
+    fn other_instance_or_live_migration_avoids_downtime() {
         let standing = at(&[
             ("db", "n1", Role::Started),
             ("db", "n2", Role::Started),
@@ -355,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promoted_role_is_away_while_its_instance_is_not() {
+    fn promoted_role_has_downtime_while_instance_keeps_running() {
         let standing = at(&[("db", "n1", Role::Promoted), ("db", "n2", Role::Started)]);
         let steps: [(&str, &str, &str, &[u32]); 2] =
             [("db", "demote", "n1", &[]), ("db", "promote", "n2", &[0])];

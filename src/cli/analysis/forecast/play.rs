@@ -1,5 +1,4 @@
-//! A cluster that does what it decides, on a copy: a decision, everything in it done, the next decision, until there is
-//! nothing left to do.
+//! Simulates transitions on a copy of the CIB, one after another, until the cluster converges.
 
 use std::collections::BTreeMap;
 
@@ -12,45 +11,45 @@ use crate::{
     xml::Element,
 };
 
-/// More decisions than this one after the other are a loop.
+/// Maximum number of transitions before the cluster is considered not to converge.
 const ROUNDS: usize = 12;
 
-/// By the configured id of each primitive: the nodes on which it is active, and in which role.
+/// Active nodes and roles of each primitive, keyed by configured id.
 pub(crate) type Standing = BTreeMap<String, BTreeMap<String, Role>>;
 
-/// One decision that was carried out.
+/// One simulated transition.
 #[derive(Debug)]
 pub(crate) struct Round {
-    /// The decision.
+    /// The policy engine's result.
     pub(crate) outcome: Outcome,
 }
 
 impl Round {
-    /// What it does, in the words of the summary.
+    /// Returns the transition's summary lines.
     pub(crate) fn deeds(&self) -> Vec<String> {
         plan::summary(&self.outcome)
     }
 }
 
-/// All of it.
+/// Result of a simulation.
 #[derive(Debug)]
 pub(crate) struct Played {
-    /// Where everything was.
+    /// Initial placement.
     pub(crate) standing: Standing,
-    /// Decisions with something to do.
+    /// The transitions that had actions.
     pub(crate) rounds: Vec<Round>,
-    /// The decision in the end.
+    /// The final policy engine result.
     pub(crate) last: Outcome,
-    /// Where everything is then.
+    /// Final placement.
     pub(crate) ends: Standing,
-    /// The CIB then.
+    /// Final CIB.
     pub(crate) cib: Element,
-    /// Nothing is left to do then.
+    /// Whether the cluster converged.
     pub(crate) settled: bool,
 }
 
 impl Played {
-    /// How much was done by agents, fence devices and the cluster itself.
+    /// Returns the number of actions, excluding pseudo actions.
     pub(crate) fn actions(&self) -> usize {
         let graphs = self.rounds.iter().map(|round| &round.outcome.graph);
         graphs
@@ -59,7 +58,7 @@ impl Played {
             .count()
     }
 
-    /// What follows when it gets the configuration of another CIB afterwards.
+    /// Continues the simulation with the configuration of another CIB.
     pub(crate) fn then(mut self, next: &Element, input: &Input) -> Result<Self, simulate::Error> {
         if let Some(configuration) = next.child("configuration") {
             *self.cib.child_or_new("configuration") = configuration.clone();
@@ -73,7 +72,7 @@ impl Played {
         })
     }
 
-    /// What was true in the beginning.
+    /// Returns the first policy engine result, which describes the initial state.
     pub(crate) fn first(&self) -> &Outcome {
         self.rounds
             .first()
@@ -81,7 +80,7 @@ impl Played {
     }
 }
 
-/// Where everything is.
+/// Returns the current placement.
 pub(crate) fn standing(facts: &Facts) -> Standing {
     let mut found = Standing::new();
     for rsc in facts.rscs.iter().filter(|rsc| rsc.is_primitive()) {
@@ -93,15 +92,15 @@ pub(crate) fn standing(facts: &Facts) -> Standing {
     found
 }
 
-/// Whether it is not configured any more and runs all the same: nobody counts on it.
+/// Whether the resource is an orphan: removed from the configuration but still active.
 pub(crate) fn is_left_over(facts: &Facts, rsc: &str) -> bool {
     let all = facts.rscs.iter();
     let mut alike = all.filter(|it| it.xml_id.as_str() == rsc);
-    // Of a clone, that may be true of instances beyond clone-max.
+    // In a clone, instances beyond `clone-max` can be orphans on their own.
     alike.all(|it| it.flags.removed)
 }
 
-/// Carry it out.
+/// Runs the simulation.
 pub(crate) fn play(cib: &Element, input: &Input) -> Result<Played, simulate::Error> {
     let mut cib = cib.clone();
     let mut rounds: Vec<Round> = Vec::new();

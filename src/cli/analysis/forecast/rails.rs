@@ -1,5 +1,5 @@
-//! Guard rails: what a change leads to that an operator may not have thought of. None of them is an error; whoever means it
-//! goes on.
+//! Guard rails: warnings about consequences of a change that an operator may not expect. They are
+//! not errors, and the operator can proceed.
 
 use std::fmt;
 
@@ -14,54 +14,54 @@ use crate::{
     xml::Element,
 };
 
-/// Something to think about first.
+/// A warning about a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Rail {
-    /// It ran, and will not run anywhere.
+    /// A running resource will not run anywhere.
     Nowhere {
-        /// The primitive.
+        /// Id of the primitive.
         rsc: String,
-        /// More than one instance ran.
+        /// Number of instances that were running.
         instances: usize,
-        /// Why, as `crm explain` tells it.
+        /// The reason, as given by `crm explain`.
         why: String,
     },
-    /// It had a promoted instance, and will have none.
+    /// A resource will lose its last promoted instance.
     NonePromoted {
-        /// The primitive.
+        /// Id of the primitive.
         rsc: String,
     },
-    /// It is taken out of the configuration while it runs.
+    /// A running resource is deleted from the configuration.
     DeletesRunning {
-        /// The primitive.
+        /// Id of the primitive.
         rsc: String,
-        /// Where it runs.
+        /// Nodes on which it runs.
         nodes: Vec<String>,
-        /// It is stopped; otherwise it goes on without the cluster.
+        /// Whether it is stopped; otherwise it keeps running unmanaged.
         stopped: bool,
     },
     /// A node is fenced.
     Fences {
-        /// Which.
+        /// Name of the node.
         node: String,
-        /// Why.
+        /// Reason for fencing.
         why: String,
     },
-    /// Lost nodes are not fenced any more.
+    /// Fencing is disabled.
     FencingOff,
-    /// Neither fencing nor quorum keeps two parts of the cluster from running the same.
+    /// Neither fencing nor quorum prevents two partitions from running the same resources.
     SplitBrain {
-        /// The quorum policy.
+        /// Value of `no-quorum-policy`.
         policy: String,
     },
-    /// The cluster stops caring for everything.
+    /// Maintenance mode is enabled.
     Maintenance,
-    /// The end of it can't be foreseen: decisions follow each other without end.
+    /// The cluster does not converge.
     NeverSettles,
 }
 
 impl Rail {
-    /// A word for programs.
+    /// Returns the machine-readable kind.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
             Rail::Nowhere { .. } => "runs-nowhere",
@@ -126,7 +126,7 @@ impl fmt::Display for Rail {
     }
 }
 
-/// What `with` leads to and `without` does not.
+/// Returns the warnings that apply with the change but not without it.
 pub(crate) fn newly(without: &Played, with: &Played, new: &Element) -> Vec<Rail> {
     let mut found = places(without, with, new);
     found.extend(fenced(without, with));
@@ -149,7 +149,7 @@ pub(crate) fn newly(without: &Played, with: &Played, new: &Element) -> Vec<Rail>
     found
 }
 
-/// Several nodes, and nothing that keeps them from doing the same twice.
+/// Whether the cluster has several nodes and no protection against split brain.
 fn is_split(facts: &Facts) -> bool {
     !facts.options.fencing_enabled
         && facts.options.no_quorum_policy == QuorumPolicy::Ignore
@@ -198,7 +198,7 @@ fn places(without: &Played, with: &Played, new: &Element) -> Vec<Rail> {
     found
 }
 
-/// Nodes that are fenced, with the reason.
+/// Returns the fenced nodes, with reasons.
 fn fencings(played: &Played) -> Vec<(String, String)> {
     let lines = played
         .rounds

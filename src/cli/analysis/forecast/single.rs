@@ -1,4 +1,4 @@
-//! What the loss of any one node would mean for each service.
+//! Effect of each single-node failure on each service.
 
 use std::collections::BTreeMap;
 
@@ -12,16 +12,16 @@ use crate::{
     simulate,
 };
 
-/// The worst of all single losses, for one resource.
+/// Worst case over all single-node failures for one resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Prospect {
-    /// It goes on, or is recovered, whichever node is lost.
+    /// Whether the resource survives or is recovered after the loss of any one node.
     pub(crate) survives: bool,
-    /// How long it is away at worst, once the loss is proven; none where a step of that was never done before.
+    /// Longest downtime after the loss is proven; `None` if a step has no recorded duration.
     pub(crate) away_ms: Option<u64>,
 }
 
-/// The loss of each node that is there, by itself.
+/// Returns one failure scenario per online cluster node.
 pub(crate) fn single_failures(facts: &Facts, votes: &Votes) -> Vec<Failure> {
     let there = facts.nodes.iter();
     let there = there.filter(|node| node.online && !node.pacemaker_remote);
@@ -36,7 +36,7 @@ pub(crate) fn single_failures(facts: &Facts, votes: &Votes) -> Vec<Failure> {
     there.map(|node| failure(node.name.to_string())).collect()
 }
 
-/// What comes of each of them.
+/// Runs a drill for each single-node failure.
 pub(crate) fn each_loss(
     cib: &Cib,
     cluster: Option<&ClusterStatus>,
@@ -50,7 +50,7 @@ pub(crate) fn each_loss(
         .collect()
 }
 
-/// For each resource that runs.
+/// Returns the worst case for each running resource.
 pub(crate) fn single_losses(
     cib: &Cib,
     cluster: &ClusterStatus,

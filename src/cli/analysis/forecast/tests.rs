@@ -1,4 +1,4 @@
-//! Small clusters that do what they decide.
+//! Tests of forecasts and drills on small clusters.
 
 use super::*;
 use crate::xml::{Limits, parse};
@@ -10,7 +10,7 @@ fn dummy(id: &str, inside: &str) -> String {
     format!("<primitive id='{id}' class='ocf' provider='systole' type='Dummy'>{inside}</primitive>")
 }
 
-/// Two nodes that are up and run nothing.
+/// Builds a CIB with two online nodes and no active resources.
 fn cib(options: &str, resources: &str, constraints: &str) -> Element {
     let text = format!(
         "<cib validate-with='pacemaker-4.0' have-quorum='1' dc-uuid='1' admin_epoch='0' epoch='5' num_updates='1'>\
@@ -27,7 +27,7 @@ fn input() -> Input {
     Input::at(1_700_000_000)
 }
 
-/// The same cluster once it has done everything.
+/// Returns the CIB after the cluster has converged.
 fn settled(cib: &Element) -> Element {
     let played = play(cib, &input()).expect("it can be played");
     let open: Vec<String> = played
@@ -40,7 +40,7 @@ fn settled(cib: &Element) -> Element {
     played.cib
 }
 
-/// What happens when the cluster that runs the one gets the configuration of the other.
+/// Forecasts applying the configuration of `new` to a cluster that has converged on `old`.
 fn becomes(old: &Element, new: &Element) -> Forecast {
     let old = settled(old);
     let mut changed = old.clone();
@@ -54,7 +54,7 @@ fn rails(forecast: &Forecast) -> Vec<String> {
 }
 
 #[test]
-fn another_interval_of_a_monitor_is_no_reason_to_think() {
+fn changed_monitor_interval_causes_no_warning() {
     let every = |interval: &str| {
         let op =
             format!("<operations><op id='m' name='monitor' interval='{interval}'/></operations>");
@@ -66,7 +66,7 @@ fn another_interval_of_a_monitor_is_no_reason_to_think() {
 }
 
 #[test]
-fn another_value_of_a_parameter_that_needs_a_restart_is_one_restart() {
+fn changed_non_reloadable_parameter_causes_one_restart() {
     let at = |ip: &str| {
         let ip = format!(
             "<instance_attributes id='a'><nvpair id='a-ip' name='ip' value='{ip}'/>\
@@ -75,7 +75,7 @@ fn another_value_of_a_parameter_that_needs_a_restart_is_one_restart() {
         cib(NO_FENCING, &dummy("vip", &ip), "")
     };
     let mut old = settled(&at("10.0.0.1"));
-    // As a node records it, of an agent that can be told the number of announcements while it runs.
+    // Record the restart digest as a node would for an agent whose `arp_count` is reloadable.
     let digest = crate::xml::digest::operation([("ip", "10.0.0.1")]);
     for state in old.child_or_new("status").children_mut() {
         let entries = state.children_mut().flat_map(Element::children_mut);
@@ -99,7 +99,7 @@ fn another_value_of_a_parameter_that_needs_a_restart_is_one_restart() {
 }
 
 #[test]
-fn a_move_interrupts_and_is_no_reason_to_think() {
+fn move_causes_downtime_but_no_warning() {
     let near = "<rsc_location id='l' rsc='db' node='n2' score='100'/>";
     let old = cib(NO_FENCING, &dummy("db", ""), "");
     let told = becomes(&old, &cib(NO_FENCING, &dummy("db", ""), near));
@@ -118,7 +118,7 @@ fn a_move_interrupts_and_is_no_reason_to_think() {
 }
 
 #[test]
-fn what_would_run_nowhere_is_told_with_the_reason() {
+fn warns_with_reason_when_resource_would_run_nowhere() {
     let never = "<rsc_location id='l1' rsc='db' node='n1' score='-INFINITY'/>\
                  <rsc_location id='l2' rsc='db' node='n2' score='-INFINITY'/>";
     let old = cib(NO_FENCING, &dummy("db", ""), "");
@@ -141,7 +141,7 @@ fn what_would_run_nowhere_is_told_with_the_reason() {
 }
 
 #[test]
-fn the_last_instance_and_what_is_deleted_while_it_runs_are_told() {
+fn warns_about_last_instance_and_deleting_running_resource() {
     let clone = |meta: &str| format!("<clone id='c'>{meta}{}</clone>", dummy("web", ""));
     let none = "<meta_attributes id='m'><nvpair id='m-r' name='target-role' value='Stopped'/></meta_attributes>";
     let one =
@@ -161,7 +161,7 @@ fn the_last_instance_and_what_is_deleted_while_it_runs_are_told() {
         told,
         ["deletes web, which runs on n1 and n2: it is stopped"]
     );
-    // What was deleted before, and runs all the same, is nobody's business any more.
+    // An orphan from an earlier deletion causes no warning.
     let keep = "<nvpair id='k' name='stop-removed-resources' value='false'/>";
     let options = format!("{NO_FENCING}{keep}");
     let without = cib(&options, "", "");
@@ -172,7 +172,7 @@ fn the_last_instance_and_what_is_deleted_while_it_runs_are_told() {
 }
 
 #[test]
-fn what_takes_safety_away_is_told_once() {
+fn warns_once_when_safety_is_disabled() {
     let watchdog = "<nvpair id='w' name='have-watchdog' value='true'/>\
                     <nvpair id='t' name='stonith-watchdog-timeout' value='10s'/>";
     let old = cib(watchdog, "", "");
@@ -191,7 +191,7 @@ fn what_takes_safety_away_is_told_once() {
 }
 
 #[test]
-fn times_come_from_the_past_and_instances_share_them() {
+fn clone_instances_share_a_base_id_for_durations() {
     assert_eq!(times::base("web:12"), "web");
     assert_eq!(times::base("a:b"), "a:b");
 }
@@ -205,7 +205,7 @@ fn lost(name: &str, quorate: bool) -> Failure {
 }
 
 #[test]
-fn a_drill_tells_what_moves_what_is_lost_and_what_is_left() {
+fn drill_reports_moves_losses_and_remaining_capacity() {
     let utilization =
         "<utilization id='u'><nvpair id='u-m' name='memory' value='3'/></utilization>";
     let resources = format!(
@@ -273,7 +273,7 @@ fn a_drill_tells_what_moves_what_is_lost_and_what_is_left() {
 }
 
 #[test]
-fn a_drill_fences_what_failed_where_there_is_fencing() {
+fn drill_fences_failed_node_when_fencing_is_enabled() {
     let device = "<primitive id='f' class='stonith' type='fence_x'/>";
     let now = settled(&cib("", &format!("{device}{}", dummy("db", "")), ""));
     let facts = crate::policy::facts::read(&now, &input());
@@ -300,7 +300,7 @@ fn a_drill_fences_what_failed_where_there_is_fencing() {
 }
 
 #[test]
-fn without_a_majority_and_a_device_the_rest_stops() {
+fn survivors_stop_without_quorum_and_fence_device() {
     let clone = format!("<clone id='c'>{}</clone>", dummy("web", ""));
     let mut now = settled(&cib(NO_FENCING, &clone, ""));
     let configuration = now.child_or_new("configuration");
@@ -311,7 +311,7 @@ fn without_a_majority_and_a_device_the_rest_stops() {
 }
 
 #[test]
-fn a_clone_that_has_fewer_instances_than_there_are_nodes_is_in_a_drill() {
+fn drill_includes_clone_with_fewer_instances_than_nodes() {
     let most =
         "<meta_attributes id='m'><nvpair id='x' name='clone-max' value='1'/></meta_attributes>";
     let clone = format!("<clone id='c'>{}{most}</clone>", dummy("web", ""));

@@ -1,14 +1,14 @@
-//! A forecast for people and for programs.
+//! Formats a forecast as text or JSON.
 
 use serde_json::{Value, json};
 
 use super::{Forecast, Interruption};
 use crate::terms::span;
 
-/// Objects that are named in one line.
+/// Maximum number of changed objects to list.
 const NAMED: usize = 12;
 
-/// For people.
+/// Formats a forecast as text.
 pub(crate) fn as_text(forecast: &Forecast) -> String {
     let mut out = String::from("Changed: ");
     let names: Vec<String> = forecast.objects.iter().map(ToString::to_string).collect();
@@ -90,7 +90,7 @@ fn how_long(it: &Interruption) -> String {
     }
 }
 
-/// For programs; its shape is stable.
+/// Formats a forecast as JSON. The schema is stable.
 pub(crate) fn as_json(forecast: &Forecast) -> Value {
     let away = |it: &Interruption| {
         json!({

@@ -1,23 +1,23 @@
-//! How long things took: the history of operations remembers the time of the last start, stop and the like of each resource
-//! on each node. What never ran on a node is taken to last as long as elsewhere, or as with another resource of the same
-//! agent; of what never ran at all nothing is known.
+//! Operation durations from the operation history, which records the last start, stop and so on of
+//! each resource on each node. Without a record for a node, the duration on another node is used,
+//! then that of another resource with the same agent. Otherwise it is unknown.
 
 use std::collections::BTreeMap;
 
 use crate::{graph::Action, xml::Element};
 
-/// Times of operations, in milliseconds.
+/// Operation durations, in milliseconds.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Times {
-    /// By resource, task and node.
+    /// Duration by resource, task and node.
     there: BTreeMap<(String, String, String), u64>,
-    /// By resource and task, the longest.
+    /// Longest duration by resource and task.
     anywhere: BTreeMap<(String, String), u64>,
-    /// By agent and task, the longest.
+    /// Longest duration by agent and task.
     of_agent: BTreeMap<(String, String), u64>,
 }
 
-/// The id that all instances of a clone share.
+/// Strips the instance number from a clone instance's id.
 pub(crate) fn base(id: &str) -> &str {
     match id.rsplit_once(':') {
         Some((base, number)) if number.bytes().all(|byte| byte.is_ascii_digit()) => base,
@@ -26,7 +26,7 @@ pub(crate) fn base(id: &str) -> &str {
 }
 
 impl Times {
-    /// From the status section of a CIB.
+    /// Reads the durations from the status section of a CIB.
     pub(crate) fn of(cib: &Element) -> Times {
         let mut times = Times::default();
         let states = cib.child("status").into_iter();
@@ -61,7 +61,7 @@ impl Times {
         longest(self.of_agent.entry((agent.join(":"), task)).or_default());
     }
 
-    /// How long an action is likely to take.
+    /// Returns the expected duration of an action.
     pub(crate) fn ms(&self, action: &Action) -> Option<u64> {
         let rsc = action.rsc.as_ref()?;
         let id = base(rsc.id.as_str()).to_owned();

@@ -1,5 +1,5 @@
-//! Options of the cluster, and defaults of resources and operations. A name without a value is deleted from its set: what is
-//! in force then is the program's own default.
+//! Cluster options, resource defaults and operation defaults. A name without a value is deleted
+//! from its set, which restores the built-in default.
 
 use crate::{
     cli::{
@@ -14,11 +14,11 @@ use crate::{
 
 use super::{line_of, mode, object};
 
-/// Set what has a value, delete the rest.
+/// Sets the names that have a value and deletes the others.
 pub(super) fn run(shell: &mut Shell, keyword: &str, words: Vec<String>) -> Result<(), Failure> {
     let (gone, rest): (Vec<String>, Vec<String>) =
         words.into_iter().partition(|word| bare(word).is_some());
-    // What a rule belongs to is a set of its own, and is written anew as a whole.
+    // A set with a rule is a separate set and is rewritten as a whole.
     if gone.is_empty() || rest.iter().any(|word| word == "rule") {
         return object(shell, keyword, rest.into_iter().chain(gone).collect());
     }
@@ -42,13 +42,14 @@ pub(super) fn run(shell: &mut Shell, keyword: &str, words: Vec<String>) -> Resul
     Ok(())
 }
 
-/// The name in `NAME=`.
+/// Returns the name if `word` has the form `NAME=`.
 fn bare(word: &str) -> Option<&str> {
     let name = word.strip_suffix('=')?;
     (!name.is_empty() && !name.contains(['=', '"', '\''])).then_some(name)
 }
 
-/// Delete them in this set, or in all that hold always; those that were not there.
+/// Deletes the names from this set, or from all sets without a rule. Returns the names that were
+/// not found.
 fn delete<'n>(
     session: &mut Session,
     keyword: &str,

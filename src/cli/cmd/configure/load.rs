@@ -1,4 +1,4 @@
-//! A file becomes part of the configuration, or all of it: statements or XML.
+//! Loads a file of statements or XML to update or replace the configuration.
 
 use std::{fs, io::Read};
 
@@ -47,7 +47,7 @@ fn read_input(shell: &mut Shell, file: &str) -> Result<String, Failure> {
     Ok(text)
 }
 
-/// The configuration becomes what a file says.
+/// Replaces the configuration with the contents of a file.
 pub(crate) fn apply(shell: &mut Shell, apply: &Apply) -> Result<(), Failure> {
     load(
         shell,
@@ -56,7 +56,7 @@ pub(crate) fn apply(shell: &mut Shell, apply: &Apply) -> Result<(), Failure> {
     )
 }
 
-/// What a file says is added, or takes the place of what is there.
+/// Updates or replaces the configuration from a file.
 pub(super) fn load(
     shell: &mut Shell,
     words: &[String],

@@ -1,4 +1,5 @@
-//! A drill on the machines: one node is emptied or fenced, and what is seen is compared with what was expected.
+//! Live drill: puts one node in standby or fences it, and compares the observed downtime with the
+//! forecast.
 
 use std::time::Duration;
 
@@ -23,12 +24,12 @@ use crate::{
     xml::Element,
 };
 
-/// Between two looks at what really happens.
+/// Polling interval.
 const LOOK: Duration = Duration::from_millis(50);
-/// It is given up after this.
+/// Timeout for the whole drill.
 const PATIENCE_MS: u64 = 600_000;
 
-/// The same on the machines: one node, and nothing that would be lost unless it is forced.
+/// Runs a live drill on one node. Refuses if a service would be lost, unless forced.
 pub(super) fn run(
     shell: &mut Shell,
     drill: &Drill,
@@ -83,7 +84,8 @@ pub(super) fn run(
         standby(shell, &node, true)
     };
     let seen = begun.and_then(|()| watch(shell, cib, began, fencing.as_ref()));
-    // Whatever was seen, and also when it is not known whether it was written, the node is let in again.
+    // Always take the node out of standby, even after an error or if the outcome of the write is
+    // unknown.
     let back = if lent {
         standby(shell, &node, false)
     } else {
@@ -99,7 +101,7 @@ pub(super) fn run(
     report(shell, drill, verdict, &expected, &seen, fenced_ms)
 }
 
-/// What the policy says of exactly this: the node emptied, or lost.
+/// Returns the forecast downtime for putting the node in standby or fencing it.
 fn expected(
     cib: &Cib,
     verdict: &Verdict,
@@ -140,10 +142,10 @@ fn standby(shell: &mut Shell, node: &str, on: bool) -> Result<(), Failure> {
     .map(drop)
 }
 
-/// How long each resource was seen to be away, in milliseconds, and whether it came back.
+/// Observed downtime of each resource in milliseconds, and whether it recovered.
 type Seen = Vec<(String, u64, bool)>;
 
-/// A node being fenced. The answer comes when it is over, so it is waited for beside the watching.
+/// A fencing request in progress. It blocks until fencing completes, so it runs on its own thread.
 struct Fencing {
     thread: std::thread::JoinHandle<Result<u64, (CrmExit, String)>>,
 }
@@ -169,7 +171,7 @@ impl Fencing {
         self.thread.is_finished()
     }
 
-    /// How long it took.
+    /// Waits for the request and returns its duration.
     fn end(self) -> Result<u64, Failure> {
         let broken = || {
             Err((
@@ -199,7 +201,7 @@ fn watch(
     let mut waiting = Waiting::begin();
     loop {
         let now = Mono::now();
-        // While the leader changes there is no answer for a moment.
+        // Requests fail briefly during a leader change.
         if let Ok(cib) = shell.access.cib() {
             let there = forecast::standing(&facts_of(&cib));
             for (at, rsc) in ran.iter().enumerate() {
@@ -278,7 +280,7 @@ fn report(
         Some(ms) => format!("{node} was fenced, which took {}.", span::readable(ms)),
     };
     out.push_str(" Each service was away:\n");
-    // What is expected begins with the proof that the node is gone.
+    // The forecast starts when the node's loss is proven.
     let plus = if fenced_ms.is_some() {
         " after the fencing"
     } else {

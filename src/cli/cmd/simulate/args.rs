@@ -8,21 +8,21 @@ use thiserror::Error;
 use crate::simulate::Injections;
 use crate::xml::Element;
 
-/// Where the CIB comes from.
+/// Source of the input CIB.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) enum Source {
     /// Standard input.
     #[default]
     Pipe,
-    /// A file, perhaps compressed.
+    /// A file, optionally compressed.
     File(PathBuf),
     /// The running cluster.
     Live,
-    /// This one.
+    /// An in-memory CIB.
     Here(Element),
 }
 
-/// How results are written.
+/// Output format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Format {
     #[default]
@@ -31,7 +31,7 @@ pub(super) enum Format {
     Nothing,
 }
 
-/// Everything asked for.
+/// Parsed command-line options.
 #[derive(Debug, Clone, Default)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -65,7 +65,7 @@ pub(super) struct Options {
     pub(super) version: bool,
 }
 
-/// Words that are no options of ours.
+/// Command-line usage errors.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub(super) enum UsageError {
     #[error("Unknown option {0}")]
@@ -80,7 +80,7 @@ pub(super) enum UsageError {
     Stray(String),
 }
 
-/// Long names, their letters, and whether a value follows.
+/// Long option names, their short forms, and whether they take a value.
 const LONG: [(&str, char, bool); 38] = [
     ("xml-file", 'x', true),
     ("xml-pipe", 'p', false),
@@ -123,7 +123,7 @@ const LONG: [(&str, char, bool); 38] = [
 ];
 
 impl Options {
-    /// Whether the policy has to be asked at all.
+    /// Whether the policy engine needs to run.
     pub(super) fn process(&self) -> bool {
         self.run
             || self.simulate
@@ -134,7 +134,7 @@ impl Options {
             || self.save_svg.is_some()
     }
 
-    /// Read the words of a command line.
+    /// Parses command-line arguments.
     pub(super) fn parse(words: &[OsString]) -> Result<Self, UsageError> {
         let mut options = Options {
             repeat: 1,
@@ -251,7 +251,7 @@ impl Options {
     }
 }
 
-/// What `--help` says.
+/// Text of `--help`.
 pub(super) const HELP: &str = "\
 Usage:
   systole simulate [OPTION...]
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn letters_combine_and_values_may_be_glued() {
+    fn short_options_combine_and_accept_attached_values() {
         let options = parse("-x in.xml -G out -sSQ -dn1 -d n2 --node-up=n3 -t 2005-020T12:30");
         let options = options.expect("good options");
         assert_eq!(options.source, Source::File("in.xml".into()));

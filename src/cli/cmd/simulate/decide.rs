@@ -1,4 +1,4 @@
-//! The policy's decision in the words of this command, for people and for programs.
+//! Formats the policy engine's result as `crm_simulate` text or XML.
 
 use crate::policy::emit::SummaryLine;
 use crate::policy::facts::Facts;
@@ -52,7 +52,7 @@ fn wanted_scores(
     outcome.scores.iter().filter(wanted)
 }
 
-/// The same as elements. (rules/simulation §13)
+/// Returns scores and utilization as XML. (rules/simulation §13)
 pub(super) fn scores_element(outcome: &Outcome, scores: bool, utilization: bool) -> Element {
     let tag = match (scores, utilization) {
         (true, true) => "allocations_utilizations",

@@ -1,12 +1,12 @@
-//! What was asked for and can hardly be meant: names that the CIB does not know, times and specs that can't be read. The run
-//! goes on, as Pacemaker's does, and says what it makes of it.
+//! Warnings about likely mistakes in the options: unknown names, and invalid times or operation
+//! specs. As in Pacemaker, the run continues; each warning says how the option was interpreted.
 
 use super::args::Options;
 use crate::policy::facts::Facts;
 use crate::simulate::OpSpec;
 use crate::terms::{DateTime, text};
 
-/// A line for each.
+/// Returns one line per warning.
 pub(super) fn doubts(options: &Options, facts: &Facts, wall_s: i64) -> Vec<String> {
     let mut found = Vec::new();
     if facts.is_newer() {
@@ -54,7 +54,7 @@ pub(super) fn doubts(options: &Options, facts: &Facts, wall_s: i64) -> Vec<Strin
 fn of_spec(option: &str, spec: &str, facts: &Facts, is_node: impl Fn(&str) -> bool) -> Vec<String> {
     let mut found = Vec::new();
     let mut say = |why: String| found.push(format!("--{option} {spec}: {why}"));
-    // What is injected and can't be read, or is of no resource, is told of where it is injected.
+    // Invalid `--op-inject` specs and their unknown resources are reported during injection.
     let injected = option == "op-inject";
     match spec.parse::<OpSpec>() {
         Err(_) if !injected => say("expected RESOURCE_TASK_INTERVAL@NODE=RC".to_owned()),

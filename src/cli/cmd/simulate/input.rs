@@ -1,4 +1,5 @@
-//! The CIB to work on: read, decompressed, brought to the newest schema. (rules/simulation §1.3)
+//! Reads the input CIB, decompresses it and upgrades it to the latest schema.
+//! (rules/simulation §1.3)
 
 use std::io::Read;
 use std::path::Path;
@@ -12,7 +13,7 @@ use crate::cli::saved;
 use crate::terms::CrmExit;
 use crate::xml::{self, Element, Limits};
 
-/// Why there is no CIB to work on.
+/// Errors from loading the input CIB.
 #[derive(Debug, Error)]
 pub(super) enum Error {
     #[error("Bad input value provided ({name}: {error})")]
@@ -46,7 +47,7 @@ impl Error {
     }
 }
 
-/// The first few, and how many more there are.
+/// Lists the first few violations and counts the rest.
 fn listed(violations: &[Violation]) -> String {
     const FEW: usize = 5;
     let few = violations.iter().take(FEW).map(ToString::to_string);
@@ -57,16 +58,16 @@ fn listed(violations: &[Violation]) -> String {
     text
 }
 
-/// What is worked on.
+/// The loaded input.
 pub(super) struct Taken {
     pub(super) cib: Element,
-    /// What is to be said about it on standard error.
+    /// Warnings for standard error.
     pub(super) notes: Vec<String>,
-    /// Private values may have been taken out of it.
+    /// Whether private parameters may have been removed from the CIB.
     pub(super) sanitized: bool,
 }
 
-/// Read it.
+/// Loads the input CIB.
 pub(super) fn read(source: &Source) -> Result<Taken, Error> {
     let (name, bytes) = match source {
         Source::File(path) => (path.display().to_string(), file(path)),
@@ -112,7 +113,7 @@ fn file(path: &Path) -> std::io::Result<Vec<u8>> {
 }
 
 pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Taken, Error> {
-    // A file that somebody names may be larger than what the network may send.
+    // A local file may exceed the size limit for network messages.
     let mut cib = xml::parse(bytes, &Limits::STORED).map_err(|error| Error::NotXml {
         name: name.to_owned(),
         error,
@@ -128,7 +129,7 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Taken, Error> {
     if let Some(name) = cib::upgrade::schema_of(&cib).map(str::to_owned) {
         cib.set("validate-with", &name);
     }
-    // rules/simulation §1.3: nothing is scheduled of what is not valid.
+    // rules/simulation §1.3: an invalid CIB is not scheduled.
     let mut notes = Vec::new();
     let violations = cib::schema::check(&Cib::new(cib.clone()));
     if !violations.is_empty() {
@@ -151,7 +152,8 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Taken, Error> {
                 .to_owned(),
         );
     }
-    // rules/input §3.1: what is older is brought to the newest schema in memory. What can't be stays as it was written.
+    // rules/input §3.1: older CIBs are upgraded to the latest schema in memory. If that fails, the
+    // CIB is used as is.
     if let Ok(newest) = cib::upgrade::latest(&cib) {
         cib = newest;
     }
@@ -159,7 +161,7 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Taken, Error> {
     Ok(Taken {
         cib,
         notes,
-        // A coordinator leaves nothing out, so that its decision comes out once more.
+        // Inputs saved by a coordinator are complete, so that its decision is reproducible.
         sanitized: saved::transition_of(bytes).is_none(),
     })
 }

@@ -1,7 +1,8 @@
-//! `systole simulate`: what the cluster would do, and what would become of it.
-//! Enters: crm_simulate's options and a CIB.
-//! Leaves: status, decisions, pretended execution as text; graph, drawing and CIBs as files.
-//! May touch: the files that are named, the clock for "now".
+//! `systole simulate`: shows the transition for a CIB and the resulting cluster state.
+//!
+//! Inputs: crm_simulate's options and a CIB.
+//! Outputs: status, transition and simulated execution as text; graphs and CIBs as files.
+//! Side effects: reads and writes the named files; reads the clock.
 
 mod args;
 mod decide;
@@ -28,7 +29,7 @@ use crate::simulate::{self as what_if, Draft, Ending, Known, OpSpec};
 use crate::terms::{CrmExit, DateTime};
 use crate::xml::{Element, write};
 
-/// Why a run ends early.
+/// Errors that abort a run.
 #[derive(Debug, Error)]
 enum Failure {
     #[error("{0}\nTry `systole simulate --help`")]
@@ -63,12 +64,12 @@ impl Failure {
     }
 }
 
-/// What `--help` prints.
+/// Returns the text of `--help`.
 pub(crate) fn help_text() -> &'static str {
     args::HELP
 }
 
-/// Run when the program was called as `crm_simulate`, or as `systole simulate`.
+/// Runs the command if the binary was invoked as `crm_simulate` or `systole simulate`.
 pub fn called_as(args: &[String]) -> Option<u8> {
     let name = Path::new(args.first()?).file_name()?.to_str()?;
     let rest = match (name, args.get(1).map(String::as_str)) {
@@ -84,33 +85,33 @@ pub fn called_as(args: &[String]) -> Option<u8> {
         &mut Out::on(std::io::stderr().lock()),
         &mut left,
     );
-    // The process ends now. To free a large CIB piece by piece takes as long as a fifth of all the rest.
+    // The process is about to exit. Freeing a large CIB would add about a fifth to the run time.
     std::mem::forget(left);
     Some(u8::try_from(exit.0).unwrap_or(1))
 }
 
-/// What is no longer needed when all is said.
+/// Large values that are no longer needed once the output is written.
 type Left = Vec<Box<dyn std::any::Any>>;
 
-/// Run the command with the words after its name.
+/// Runs the command with the given arguments.
 pub fn run(words: &[OsString], out: &mut dyn Write, errors: &mut dyn Write) -> CrmExit {
     run_keeping(words, out, errors, &mut Left::new())
 }
 
-/// What other commands show of a CIB.
+/// Simulation output that other commands can request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Shown {
-    /// What the cluster would do.
+    /// The transition summary.
     Plan,
-    /// That, and what would become of it.
+    /// The transition summary and the resulting state.
     Transition,
-    /// What each node is worth to each resource, and what it has room for.
+    /// Placement scores and utilization.
     Scores,
-    /// What each node is worth to each resource, and nothing else.
+    /// Placement scores only.
     ScoresAlone,
 }
 
-/// Show it.
+/// Prints the requested simulation output.
 pub(crate) fn show(
     source: Source,
     what: Shown,
@@ -146,13 +147,13 @@ fn run_keeping(
 
 fn ended(done: Result<CrmExit, Failure>, errors: &mut dyn Write) -> CrmExit {
     done.unwrap_or_else(|failure| {
-        // Nowhere is left to say that standard error is gone.
+        // A failed write to standard error cannot be reported.
         let _ = writeln!(errors, "crm_simulate: {failure}");
         failure.exit()
     })
 }
 
-/// Do what the options ask for. A document repeats the request.
+/// Runs with the parsed options. XML output includes `request`.
 fn carry_out(
     options: &Options,
     request: &str,
@@ -172,7 +173,7 @@ fn carry_out(
         profile::run(folder, options, &mut report)?;
     } else {
         exit = match simulate(options, &mut report, left) {
-            // A program that reads the document is told in it.
+            // In XML mode, errors are reported inside the document.
             Err(failure) if options.format == args::Format::Xml => {
                 let exit = failure.exit();
                 report.errors.push(format!("crm_simulate: {failure}"));
@@ -204,7 +205,7 @@ fn save(path: &Path, text: &str) -> Result<(), Failure> {
     })
 }
 
-/// The time of the run, and the line that says where it comes from. (rules/simulation §2.1)
+/// Returns the effective time and a line that names its source. (rules/simulation §2.1)
 fn effective_time(options: &Options, cib: &Element, wall_s: i64) -> (i64, Option<String>) {
     if let Some(text) = &options.date
         && let Ok(date) = DateTime::parse(text, DateTime::from_epoch(wall_s))
@@ -244,7 +245,7 @@ fn simulate(options: &Options, report: &mut Report, left: &mut Left) -> Result<C
     report.time(time_line.as_deref());
     let mut facts = facts::read(&cib, &policy_input);
     if options.format == args::Format::Text {
-        // A document is for programs, which know what they ask for.
+        // XML output is read by scripts, which need no usage warnings.
         report
             .errors
             .extend(doubts::doubts(options, &facts, wall_s));
@@ -337,7 +338,7 @@ fn simulate(options: &Options, report: &mut Report, left: &mut Left) -> Result<C
     Ok(exit)
 }
 
-/// A CIB as it is worked on here: checked, and brought to the newest schema.
+/// Parses and validates a CIB, and upgrades it to the latest schema.
 pub(crate) fn prepared(name: &str, bytes: &[u8]) -> Result<Element, String> {
     let taken = input::parse(name, bytes).map_err(|error| error.to_string())?;
     Ok(taken.cib)

@@ -1,4 +1,4 @@
-//! Timing the policy on a folder of CIBs. (rules/simulation §12.5)
+//! Times the policy engine on a directory of CIBs. (rules/simulation §12.5)
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! What a run shows, for people as text or for programs as XML.
+//! Output of a simulation run, as text or XML.
 
 use crate::cli::dialect;
 use crate::cli::show::{self, Entry, Page, Wanted, xml};
@@ -11,13 +11,13 @@ use crate::xml::{Element, write};
 use super::args::{Format, Options};
 use super::decide;
 
-/// What is shown so far, and what goes to standard error.
+/// Accumulated output and lines for standard error.
 pub(super) struct Report {
     pub(super) page: Page,
     elements: Vec<Element>,
     pub(super) errors: Vec<String>,
     format: Format,
-    /// Nothing but scores.
+    /// Whether to print only scores.
     quiet: bool,
 }
 
@@ -32,7 +32,7 @@ impl Report {
         }
     }
 
-    /// All of it, once the end is known.
+    /// Returns the complete output for the given exit status.
     pub(super) fn finish(self, request: &str, exit: CrmExit) -> String {
         match self.format {
             Format::Text => self.page.into_text(),
@@ -56,14 +56,14 @@ impl Report {
         }
     }
 
-    /// Where the time of the run comes from.
+    /// Adds the line that names the source of the effective time.
     pub(super) fn time(&mut self, line: Option<&str>) {
         if let Some(line) = line.filter(|_| !self.quiet) {
             self.page.line(line);
         }
     }
 
-    /// What is true before anything is decided.
+    /// Adds the initial cluster status.
     pub(super) fn status_before(&mut self, facts: &Facts, wanted: &Wanted) {
         if self.quiet {
             return;
@@ -82,7 +82,7 @@ impl Report {
         self.status("Current cluster status", "cluster_status", facts, wanted);
     }
 
-    /// What would be true afterwards.
+    /// Adds the cluster status after the simulated transition.
     pub(super) fn status_after(&mut self, facts: &Facts, wanted: &Wanted) {
         if !self.quiet {
             self.status(
@@ -122,7 +122,7 @@ impl Report {
         }
     }
 
-    /// What was tried.
+    /// Adds the injected modifications.
     pub(super) fn modifications(&mut self, made: &[Modification]) {
         if self.quiet {
             return;
@@ -135,7 +135,7 @@ impl Report {
         self.page.space();
     }
 
-    /// Scores and utilization, also when quiet.
+    /// Adds scores and utilization, even in quiet mode.
     pub(super) fn scores(&mut self, options: &Options, outcome: &Outcome) {
         let title = match (options.scores, options.utilization) {
             (true, true) => "Assignment Scores and Utilization Information",
@@ -157,7 +157,7 @@ impl Report {
             return;
         }
         self.section(title, &[]);
-        // Quirk: what the policy has to say while it decides stands among what it was asked to tell.
+        // Quirk: messages logged by the policy engine appear inside the requested output.
         for line in &outcome.plan.private_changes {
             self.page.line(line);
         }
@@ -166,7 +166,7 @@ impl Report {
         }
     }
 
-    /// What the cluster would do.
+    /// Adds the transition summary.
     pub(super) fn summary(&mut self, outcome: &Outcome) {
         if self.quiet {
             return;
@@ -181,7 +181,7 @@ impl Report {
         }
     }
 
-    /// What was done in the simulation. Steps stand in a list, except the news that one failed.
+    /// Adds the simulated execution. Steps are list items, except for failure notices.
     pub(super) fn execution(&mut self, steps: &[Step]) {
         if self.quiet {
             return;
@@ -209,7 +209,7 @@ fn items<T: ToString>(of: &[T]) -> Vec<Entry> {
     of.iter().map(|one| Entry::Item(one.to_string())).collect()
 }
 
-/// `modifications`, and what was changed one by one.
+/// Returns the `modifications` element followed by one element per modification.
 fn modification_elements(made: &[Modification]) -> Vec<Element> {
     let mut whole = Element::new("modifications");
     let mut elements = Vec::new();

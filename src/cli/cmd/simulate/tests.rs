@@ -1,4 +1,4 @@
-//! The command as it is called: words in, files, text and an exit status out.
+//! Tests of the command's output, files and exit status.
 
 use std::path::Path;
 
@@ -6,7 +6,8 @@ use super::*;
 
 const CIB: &str = r#"<cib validate-with="pacemaker-4.0" have-quorum="1" dc-uuid="1" execution-date="1700000000"><configuration><crm_config><cluster_property_set id="o"><nvpair id="o-f" name="fencing-enabled" value="false"/></cluster_property_set></crm_config><nodes><node id="1" uname="h1"/></nodes><resources><primitive id="a" class="ocf" provider="x" type="D"/></resources><constraints/></configuration><status><node_state id="1" uname="h1" in_ccm="true" crmd="online" join="member" expected="member"/></status></cib>"#;
 
-/// Exit status, output and errors; `CIB` in a word is the file with the CIB, `OUT` one that is written.
+/// Runs the command and returns its exit status, output and errors. In the arguments, `CIB` stands
+/// for the input file and `OUT` for an output file.
 fn called(cib: &str, words: &str, folder: &Path) -> (CrmExit, String, String) {
     let (file, written) = (folder.join("cib.xml"), folder.join("out"));
     std::fs::write(&file, cib).expect("a file is written");
@@ -29,7 +30,7 @@ fn written(words: &str) -> String {
 }
 
 #[test]
-fn what_is_not_valid_is_not_scheduled() {
+fn invalid_cib_is_not_scheduled() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let wrong = CIB.replace(
         "<constraints/>",
@@ -42,13 +43,13 @@ fn what_is_not_valid_is_not_scheduled() {
         let unchecked = wrong.replace("validate-with=\"pacemaker-4.0\" ", schema);
         called(&unchecked, "-S -x CIB", folder.path()).0
     };
-    // Whoever switched the check off knows why; one that names no schema only forgot it.
+    // `none` disables validation on purpose; a missing schema name does not.
     assert_eq!(with("validate-with=\"none\" "), CrmExit::OK);
     assert_eq!(with(""), CrmExit::CONFIG);
 }
 
 #[test]
-fn what_only_a_newer_schema_allows_is_taken_for_that() {
+fn falls_back_to_newer_schema_that_validates() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let tags = "<constraints/><tags><tag id=\"t\"><obj_ref id=\"a\"/></tag></tags>";
     let newer = CIB.replace("<constraints/>", tags);
@@ -63,7 +64,7 @@ fn what_only_a_newer_schema_allows_is_taken_for_that() {
 }
 
 #[test]
-fn drawings_are_written_with_numbers_if_wanted() {
+fn verbose_adds_action_numbers_to_graphs() {
     let plain = written("-x CIB -D OUT");
     assert!(plain.contains("\"a_start_0 h1\" ["), "{plain}");
     let numbered = written("-x CIB -V -D OUT");
@@ -80,7 +81,7 @@ fn drawings_are_written_with_numbers_if_wanted() {
 }
 
 #[test]
-fn names_that_nobody_knows_are_told() {
+fn warns_about_unknown_names_and_invalid_values() {
     let told = |options: &str| {
         let folder = tempfile::tempdir().expect("a temporary folder");
         called(CIB, options, folder.path()).2
@@ -105,7 +106,7 @@ fn names_that_nobody_knows_are_told() {
 }
 
 #[test]
-fn every_option_of_the_help_is_known() {
+fn every_option_in_help_is_accepted() {
     let words = args::HELP
         .split_whitespace()
         .filter_map(|word| word.strip_prefix("--"));

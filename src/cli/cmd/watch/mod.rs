@@ -1,8 +1,9 @@
-//! `systole watch`: runs beside a Pacemaker and says where we would decide otherwise.
-//! Enters: CIBs of the other cluster, from its `cibadmin`, a file or a folder.
-//! Leaves: differences as text or JSON lines; an exit code.
-//! May touch: what it is told to read, a private folder for the copies that the other's `crm_simulate` reads. Nothing is
-//! written to the other cluster.
+//! `systole watch`: runs alongside Pacemaker and reports where Systole would decide differently.
+//!
+//! Inputs: CIBs of the Pacemaker cluster, from its `cibadmin`, a file or a directory.
+//! Outputs: differences as text or JSON lines; an exit code.
+//! Side effects: reads the given sources, and writes copies for Pacemaker's `crm_simulate` to a
+//! private directory. Never writes to the Pacemaker cluster.
 
 mod peer;
 mod source;
@@ -30,7 +31,7 @@ use crate::{
 use peer::{Peer, What};
 use source::{Look, Reader};
 
-/// Run it.
+/// Runs `systole watch`.
 pub fn run(shell: &mut Shell, watch: &args::Watch) -> Result<(), Failure> {
     if !(watch.interval.is_finite() && (0.1..=86_400.0).contains(&watch.interval)) {
         return Err(Failure::usage(format!("{} is no interval", watch.interval))
@@ -52,7 +53,7 @@ pub fn run(shell: &mut Shell, watch: &args::Watch) -> Result<(), Failure> {
         match watcher.all_there_is(shell, watch.once) {
             Ok(()) => complained.clear(),
             Err(failure) if watch.once => return Err(failure),
-            // It may come back; that it is away is said once.
+            // The source may recover; report the same error only once.
             Err(failure) if failure.message == complained => {}
             Err(failure) => {
                 shell.fail(&failure);
@@ -73,29 +74,29 @@ struct Watcher {
     seen: Seen,
     scores: bool,
     json: bool,
-    /// CIBs about which decisions differed.
+    /// Number of CIBs with unexplained differences.
     unexplained: u64,
     explained: u64,
-    /// CIBs that could not be looked at.
+    /// Number of CIBs that could not be compared.
     unread: u64,
 }
 
-/// What is said about one CIB.
+/// Result of the comparison for one CIB.
 struct Verdict {
-    /// Our deeds.
+    /// Systole's planned actions.
     deeds: Vec<String>,
     differences: Vec<Difference>,
-    /// Why they differ, if that is known.
+    /// Reason for the differences, if known.
     why: Option<String>,
 }
 
 impl Watcher {
-    /// Look at all that was not looked at yet.
+    /// Processes all CIBs that have not been processed yet.
     fn all_there_is(&mut self, shell: &mut Shell, once: bool) -> Result<(), Failure> {
         while let Some(look) = self.reader.next()? {
             match self.look(shell, &look) {
                 Ok(()) => {}
-                // One of many that can't be read does not end it.
+                // One unreadable CIB among many does not end the run.
                 Err(failure) if !once || self.reader.is_folder() => {
                     shell.fail(&failure);
                     self.unread += 1;
@@ -158,7 +159,7 @@ impl Watcher {
         )
     }
 
-    /// Against what it does next.
+    /// Compares Systole's forecast with what the cluster does next.
     fn observed(&mut self, cib: &Element, input: &Input) -> Result<Verdict, Failure> {
         let played = forecast::play(cib, input)
             .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))?;
@@ -190,7 +191,8 @@ impl Watcher {
     }
 }
 
-/// As crm_simulate reads it, also about saved inputs: at their own time.
+/// Builds the policy engine input as crm_simulate does: saved inputs are evaluated at their own
+/// time.
 fn input(cib: &Element) -> Input {
     let date = cib.get("execution-date").and_then(|text| text.parse().ok());
     Input {
@@ -200,8 +202,8 @@ fn input(cib: &Element) -> Input {
     }
 }
 
-/// Against the other program on the same CIB. Scores are asked for when they are wanted, and to find out why something
-/// differs.
+/// Compares with Pacemaker's `crm_simulate` on the same CIB. Scores are fetched on request, or to
+/// explain a difference.
 fn compared(
     peer: &Peer,
     look: &Look,
@@ -241,7 +243,7 @@ fn compared(
     })
 }
 
-/// Whether it decides as we do when it is told options by the names that it knows.
+/// Checks whether Pacemaker agrees once options are given their legacy names.
 fn older_words(peer: &Peer, look: &Look, before: &Answer) -> Result<Option<String>, Failure> {
     let parsed = xml::parse(&look.text, &Limits::STORED).ok();
     let Some(older) = parsed.as_ref().and_then(in_older_words) else {
@@ -257,7 +259,7 @@ fn older_words(peer: &Peer, look: &Look, before: &Answer) -> Result<Option<Strin
     }))
 }
 
-/// At once, as somebody may follow it through a pipe.
+/// Prints and flushes, since the output may be followed through a pipe.
 fn say(shell: &mut Shell, text: &str) -> Result<(), Failure> {
     shell.say(text)?;
     shell.out.flush().map_err(Failure::from)

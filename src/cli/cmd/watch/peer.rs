@@ -1,4 +1,4 @@
-//! Pacemaker's own `crm_simulate`, asked about a copy of the CIB. It reads that copy and nothing else.
+//! Runs Pacemaker's `crm_simulate` on a copy of the CIB. It reads only that copy.
 
 use std::path::{Path, PathBuf};
 
@@ -14,22 +14,23 @@ use crate::{
 
 use super::source::run;
 
-/// Where it usually is.
+/// Default path of Pacemaker's `crm_simulate`.
 const USUAL: &str = "/usr/sbin/crm_simulate";
 
-/// What is asked for. The older series leaves headings out when it shows scores, so they are a run of their own.
+/// Output to request. Pacemaker 2 omits headings when it shows scores, so scores need a separate
+/// run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum What {
     Summary,
     Scores,
 }
 
-/// The program.
+/// Pacemaker's `crm_simulate`.
 pub(super) struct Peer {
     program: PathBuf,
-    /// Of series 2, from which today's semantics differ.
+    /// Whether it is Pacemaker 2, whose semantics differ from the current ones.
     older: bool,
-    /// Private, and gone with us.
+    /// Private directory, removed on drop.
     folder: Folder,
 }
 
@@ -37,12 +38,12 @@ struct Folder(PathBuf);
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // A left-over copy in a private folder does no harm.
+        // A leftover copy in a private directory is harmless.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
-/// A program that is a link to this one says nothing about Pacemaker.
+/// Rejects a program that is a link to this binary, since comparing with it is meaningless.
 pub(super) fn not_us(program: &Path) -> Result<(), Failure> {
     let same = |a: PathBuf, b: PathBuf| a == b;
     let (Ok(it), Ok(us)) = (
@@ -61,7 +62,7 @@ pub(super) fn not_us(program: &Path) -> Result<(), Failure> {
 }
 
 impl Peer {
-    /// The one that was named, or the usual one if it is there and is not ours.
+    /// Finds the named program, or the default one if it exists and is not a link to this binary.
     pub(super) fn find(named: Option<&Path>, none: bool) -> Result<Option<Self>, Failure> {
         if none {
             return Ok(None);
@@ -102,7 +103,7 @@ impl Peer {
         self.older
     }
 
-    /// A copy of the CIB that both read.
+    /// Writes a copy of the CIB for both schedulers to read.
     pub(super) fn copy(&self, text: &[u8]) -> Result<PathBuf, Failure> {
         let path = self.folder.0.join("cib.xml");
         let text = String::from_utf8_lossy(text);
@@ -110,7 +111,7 @@ impl Peer {
         Ok(path)
     }
 
-    /// What it says about the copy.
+    /// Returns Pacemaker's result for the copy.
     pub(super) fn answer(&self, copy: &Path, what: What) -> Result<Answer, Failure> {
         let mut words = vec![self.program.display().to_string()];
         let options = if what == What::Scores { "-sQR" } else { "-R" };
@@ -119,7 +120,7 @@ impl Peer {
             copy.display().to_string(),
             options.to_owned(),
         ]);
-        // Whatever it might want to do to a CIB, there is only the copy.
+        // Make sure that it can access only the copy.
         let env = [
             ("CIB_file", copy.display().to_string()),
             ("CIB_shadow_dir", self.folder.0.display().to_string()),
@@ -140,7 +141,7 @@ impl Peer {
     }
 }
 
-/// What we say, read in the same way.
+/// Returns Systole's result, parsed in the same way.
 pub(super) fn ours(copy: &Path, what: What) -> Answer {
     let shown = match what {
         What::Summary => Shown::Plan,

@@ -1,4 +1,4 @@
-//! Where CIBs come from: a program that prints one, a file, a folder. What was looked at already is not looked at again.
+//! CIB sources: a command, a file or a directory. CIBs that have already been seen are skipped.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -8,10 +8,11 @@ use crate::process::{self, How, Spec};
 use crate::terms::CrmExit;
 use crate::xml::Limits;
 
-/// No CIB takes longer to be printed.
+/// Timeout for external commands.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Options of `cibadmin` that read. Anything else is refused: nothing is written to the other cluster.
+/// Read-only `cibadmin` options. All others are rejected, so that nothing is written to the
+/// Pacemaker cluster.
 const READING: &[&str] = &[
     "-Q",
     "--query",
@@ -29,18 +30,18 @@ const READING: &[&str] = &[
 /// One CIB.
 #[derive(Debug)]
 pub(super) struct Look {
-    /// Where it is from.
+    /// Name of the source.
     pub(super) name: String,
-    /// XML.
+    /// The CIB as XML.
     pub(super) text: Vec<u8>,
 }
 
-/// Where CIBs come from.
+/// Reads CIBs from a source.
 pub(super) struct Reader {
     source: Source,
-    /// Of what was seen last: text of a file or program, in a short form.
+    /// Hash of the last CIB from a file or command.
     last: Option<u64>,
-    /// Of a folder: what was seen up to here.
+    /// Last file read from a directory.
     after: Option<(SystemTime, PathBuf)>,
     waiting: Vec<(SystemTime, PathBuf)>,
     looked: bool,
@@ -70,7 +71,7 @@ impl Reader {
         })
     }
 
-    /// The next CIB that was not looked at, if there is one now.
+    /// Returns the next unseen CIB, if one is available.
     pub(super) fn next(&mut self) -> Result<Option<Look>, Failure> {
         let look = match &self.source {
             Source::Command(words) => Look {
@@ -109,7 +110,7 @@ impl Reader {
         matches!(self.source, Source::Folder(_))
     }
 
-    /// Whether more is there already.
+    /// Whether more files are queued.
     pub(super) fn has_more(&self) -> bool {
         !self.waiting.is_empty()
     }
@@ -120,7 +121,7 @@ fn empty(folder: &Path) -> Result<Option<Look>, Failure> {
         .cure("name the folder with pe-input-N.bz2, usually /var/lib/pacemaker/pengine, or wait for one without --once"))
 }
 
-/// Only whether it is the same text matters; of a text of megabytes nothing is kept.
+/// Hashes a CIB, so that changes can be detected without keeping megabytes of text.
 fn mark(text: &[u8]) -> u64 {
     use std::hash::{DefaultHasher, Hash, Hasher};
     let mut hasher = DefaultHasher::new();
@@ -141,7 +142,8 @@ fn read(path: &Path) -> Result<Look, Failure> {
     Ok(Look { name, text })
 }
 
-/// Files behind the one that was seen last, the oldest first; those of one second by their numbers.
+/// Lists the files newer than `after`, oldest first. Files with the same time are ordered by
+/// number.
 fn list(
     folder: &Path,
     after: Option<&(SystemTime, PathBuf)>,
@@ -159,7 +161,7 @@ fn list(
         let is_cib = path
             .extension()
             .is_some_and(|end| end == "bz2" || end == "xml");
-        // What is gone again already needs no look.
+        // Skip files that have been deleted since the listing.
         let Ok(data) = path.metadata() else { continue };
         if is_cib && data.is_file() {
             let at = (data.modified().map_err(failed)?, path);
@@ -184,7 +186,7 @@ fn order(of: &(SystemTime, PathBuf)) -> (SystemTime, u64, &Path) {
     (of.0, number.unwrap_or(0), &of.1)
 }
 
-/// The words of a command that reads a CIB.
+/// Splits and validates a command that prints a CIB.
 fn command(line: &str) -> Result<Vec<String>, Failure> {
     let mut words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     let Some(program) = words.first().cloned() else {
@@ -229,7 +231,8 @@ fn printed(words: &[String]) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// Run a program to its end: its exit code, and what it printed (or complained of, when it failed).
+/// Runs a program to completion. Returns its exit code and output, including standard error on
+/// failure.
 pub(super) fn run(words: &[String], env: &[(&str, String)]) -> Result<(i32, String), Failure> {
     let (program, args) = words.split_first().expect("a command has a first word");
     let mut spec = args
@@ -273,7 +276,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_reads_is_run() {
+    fn accepts_only_read_only_commands() {
         let ok = |line: &str| command(line).map(|words| words.join(" "));
         assert_eq!(
             ok("/opt/x/cibadmin").as_deref(),
@@ -291,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_a_folder_come_in_order_and_once() {
+    fn directory_files_are_read_in_order_and_once() {
         let folder = tempfile::tempdir().expect("a folder");
         let time = SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_000_000);
         for (name, later) in [
