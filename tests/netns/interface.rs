@@ -239,6 +239,6 @@ fn transitions(stage: &Stage<'_>) {
     cluster.wait("the loss", 20_000, gone).unwrap();
     let lost = cluster.crm(third, &["drill", "--node", &second]);
     let lost = lost.unwrap_err().to_string();
-    assert!(lost.contains("no majority is left"), "{lost}");
+    assert!(lost.contains("no quorum is left"), "{lost}");
     assert!(!lost.contains("it is to be started"), "{lost}");
 }

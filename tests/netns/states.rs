@@ -77,7 +77,7 @@ fn servers_are_seen_from_each_node() {
         &cluster,
         &lab,
         &["doctor"],
-        &["web-lb gets nothing through host1, host2, host3: net.ipv4.ip_forward is 0 there"],
+        &["web-lb cannot forward packets on host1, host2, host3: net.ipv4.ip_forward is 0"],
     );
     shell(&lab, "host1", "echo 1 > /proc/sys/net/ipv4/ip_forward");
 
@@ -102,7 +102,7 @@ fn servers_are_seen_from_each_node() {
         &lab,
         &["explain", "vip"],
         &[
-            "vip-sees-servers (lb-web-lb eq 1) counts nothing on host1: web-lb has no quorum: 10.77.0.3:80",
+            "vip-sees-servers (lb-web-lb eq 1) adds nothing on host1: web-lb has no quorum: 10.77.0.3:80",
         ],
     );
     println!("{why}");
@@ -112,7 +112,7 @@ fn servers_are_seen_from_each_node() {
         &["explain", "web-lb"],
         &[
             "host1 sees no quorum",
-            "Nothing gets to the servers through host2 and host3: `sysctl -w",
+            "Traffic cannot reach the real servers through host2 and host3: run `sysctl -w",
         ],
     );
 
@@ -187,7 +187,7 @@ fn a_speaker_says_who_is_master() {
         cluster.anywhere(&words).unwrap();
     };
     set("advert_int", "2");
-    let heal = "`crm resource param gw set advert_int 1` heals it.";
+    let heal = "`crm resource param gw set advert_int 1` fixes this.";
     prints(
         &cluster,
         &lab,

@@ -24,7 +24,7 @@ fn shell_commands_take_effect_in_the_cluster() {
     assert!(status.contains("Started n1") && status.contains("Promoted: [ n1 ]"));
     assert!(status.contains("  * Votes: n1\n"), "{status}");
     assert!(status.contains("  * Protection: lease (n1)\n"), "{status}");
-    assert!(!status.contains("Troubles:"), "{status}");
+    assert!(!status.contains("Problems:"), "{status}");
     // The node reports its feature set.
     let detail = node.ok("crm_mon -1R");
     assert!(detail.contains(", feature set 3."), "{detail}");
@@ -45,10 +45,7 @@ fn shell_commands_take_effect_in_the_cluster() {
 
     node.ok("crm -w resource stop d");
     let told = node.ok("crm explain d");
-    assert!(
-        told.starts_with("d does not run: it is told to be stopped"),
-        "{told}"
-    );
+    assert!(told.starts_with("d does not run: it is disabled"), "{told}");
     assert!(told.contains("crm resource start d"), "{told}");
     node.ok("crm -w resource start d");
     node.ok("crm -w resource restart d");
@@ -68,13 +65,10 @@ fn shell_commands_take_effect_in_the_cluster() {
     let status = node.ok("crm status");
     let red = "* d does not run: no node may run it (n1: location cli-ban-d-on-n1)";
     assert!(
-        status.contains("Troubles:") && status.contains(red),
+        status.contains("Problems:") && status.contains(red),
         "{status}"
     );
-    assert!(
-        status.contains("; look further: crm explain d\n"),
-        "{status}"
-    );
+    assert!(status.contains("; details: crm explain d\n"), "{status}");
     let next = node.ok("crm --complete resource move");
     assert!(next.lines().any(|name| name == "s-clone"), "{next}");
     node.ok("crm -w resource clear d");
@@ -280,7 +274,7 @@ fn transitions_are_archived_explained_and_replayed() {
     let told = node.ok(&format!("crm explain --transition {name}"));
     assert!(told.contains("Start d (n1)"), "{told}");
     assert!(
-        told.contains("start of d on n1\n       because: d is to run on n1"),
+        told.contains("start of d on n1\n       because: d is placed on n1"),
         "{told}"
     );
 

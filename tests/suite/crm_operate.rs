@@ -270,14 +270,14 @@ fn unconfirmed_change_is_rolled_back_even_after_daemon_restart() {
     let told = node.ok(&format!("{load} --confirm-within 60s"));
     assert!(told.contains("crm configure confirm"), "{told}");
     let status = node.ok("crm status");
-    assert!(status.contains("ON TRIAL: change "), "{status}");
+    assert!(status.contains("UNCONFIRMED: change "), "{status}");
     let (code, told) = node.refused(&format!("{load} --confirm-within 0s"));
     assert!(
         code == 64 && told.contains("is not a valid duration"),
         "{code} {told}"
     );
     node.ok("crm configure confirm");
-    assert!(!node.ok("crm status").contains("ON TRIAL"));
+    assert!(!node.ok("crm status").contains("UNCONFIRMED"));
     let (code, _) = node.refused("crm configure confirm");
     assert_eq!(code, 105);
 
@@ -290,7 +290,7 @@ fn unconfirmed_change_is_rolled_back_even_after_daemon_restart() {
     node.kill();
     node.restart();
     assert!(node.ok("crm configure show").contains("primitive e"));
-    assert!(node.ok("crm status").contains("ON TRIAL"));
+    assert!(node.ok("crm status").contains("UNCONFIRMED"));
     until("it is taken back", || {
         !node.ok("crm configure show").contains("primitive e")
     });
@@ -361,7 +361,7 @@ fn drill_reports_losses_and_runs_only_when_confirmed() {
     assert!(node.ok("crm resource status d").contains("running on: n1"));
     let told = node.ok("crm -F drill --node n1 --really");
     assert!(
-        told.contains("d  IT DID NOT COME BACK (expected for good)"),
+        told.contains("d  IT DID NOT COME BACK (expected to remain stopped)"),
         "{told}"
     );
     // The node is back online and the resource runs as before.

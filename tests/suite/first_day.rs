@@ -194,7 +194,7 @@ fn failed_fencing_shows_how_to_confirm_manually() {
     assert!(!told.contains("will be moved"), "{told}");
 
     let seen = cluster.say(1, "crm node clearstate n3 --dry-run");
-    assert!(seen.contains("You vouch that n3 is off"), "{seen}");
+    assert!(seen.contains("You confirm that n3 is off"), "{seen}");
     assert!(seen.contains("has failed"), "{seen}");
     assert!(seen.contains("vip"), "{seen}");
     if is_there("script") {
@@ -204,8 +204,8 @@ fn failed_fencing_shows_how_to_confirm_manually() {
             ("crm node clearstate n3", "y"),
         ] {
             let mut person = Person::before(&cluster.home(1), &format!("{SYSTOLE} {line}"));
-            person.sees("You vouch that n3 is off");
-            person.sees("Is n3 off for certain? [y/N]");
+            person.sees("You confirm that n3 is off");
+            person.sees("Is n3 definitely off? [y/N]");
             person.types(&format!("{answer}\r"));
             person.leaves();
         }

@@ -164,7 +164,7 @@ fn differing_decision_is_reported_per_resource() {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let said = text(&output.stdout);
     assert!(
-        said.contains("(0.1.0): one difference, one thing to do"),
+        said.contains("(0.1.0): one difference, one action"),
         "{said}"
     );
     assert!(
@@ -230,12 +230,18 @@ fn never_writes_to_the_watched_cluster() {
             ["--once", "--command", "/usr/sbin/cibadmin --erase --force"],
             "may change the other cluster",
         ),
-        (["--once", "--command", "cibadmin -Q"], "is no full path"),
+        (
+            ["--once", "--command", "cibadmin -Q"],
+            "is not an absolute path",
+        ),
         (
             ["--once", "--command", SYSTOLE],
             "is a link to this program",
         ),
-        (["--once", "--peer", "/bin/true"], "is no crm_simulate"),
+        (
+            ["--once", "--peer", "/bin/true"],
+            "is not Pacemaker's crm_simulate",
+        ),
     ] {
         let output = watch(&words);
         assert!(!output.status.success());

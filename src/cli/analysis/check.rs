@@ -130,9 +130,8 @@ fn schema(root: &Element, old: Option<&Element>, lines: bool) -> Vec<Finding> {
 /// Returns warnings for values that pass the schema as text but cannot be parsed.
 pub(crate) fn unreadable(root: &Element, old: Option<&Element>, lines: bool) -> Vec<Finding> {
     let found = new_ones(cib::schema::unreadable, root, old, lines);
-    let told = |violation: cib::Violation| {
-        Finding::warning(format!("{violation}; it counts as if it were not set"))
-    };
+    let told =
+        |violation: cib::Violation| Finding::warning(format!("{violation}; the value is ignored"));
     found.into_iter().map(told).collect()
 }
 
@@ -171,14 +170,15 @@ fn options(configuration: &Element, changed: &dyn Fn(&Element) -> bool, found: &
         };
         if let Some(today) = upgrade::option_today(name, value) {
             found.push(Finding::warning(format!(
-                "the cluster option {name} does nothing any more; write instead: crm configure {today}"
+                "the cluster option {name} is obsolete and has no effect; use instead: crm \
+                 configure {today}"
             )));
             continue;
         }
         match config::options::find(name) {
             Some(option) if !option.kind.accepts(value) => found.push(Finding::wrong(
                 format!("the cluster option {name} can't be {value:?}"),
-                format!("it is {}", option.kind.describe()),
+                format!("expected {}", option.kind.describe()),
             )),
             Some(option) => {
                 if let Some(instead) = option.instead() {
@@ -271,7 +271,7 @@ fn find(root: &Element, changed: &dyn Fn(&Element) -> bool, agents: &mut Agents)
             && Score::parse(score).is_none()
         {
             found.push(Finding::wrong(
-                format!("{id}: {score:?} is no score"),
+                format!("{id}: {score:?} is not a valid score"),
                 "a score is a whole number or [-]INFINITY".to_owned(),
             ));
         }
@@ -334,7 +334,7 @@ fn doubtful(
         if !Path::new(path).exists() && !comes(Path::new(path)) {
             let id = alert.id().unwrap_or_default();
             found.push(Finding::warning(format!(
-                "{id}: there is no program {path} on this machine"
+                "{id}: alert agent {path} not found on this host"
             )));
         }
     }
@@ -388,7 +388,9 @@ fn primitive(
         Known::No(reason) => {
             if let Some(instead) = plugins::instead(kind).filter(|_| agent.is_fencing()) {
                 found.push(Finding::wrong(
-                    format!("{id}: plugins of cluster-glue do not run here, so {agent} would fence nothing"),
+                    format!(
+                        "{id}: cluster-glue plugins are not supported, so {agent} cannot fence"
+                    ),
                     format!("write instead: {instead}"),
                 ));
                 return;
@@ -461,7 +463,8 @@ fn quotes(id: &str, sets: &[&Element], found: &mut Vec<Finding>) {
         if value.starts_with(curly) && value.ends_with(curly) {
             let name = pair.get("name").unwrap_or_default();
             found.push(Finding::warning(format!(
-                "{id}: the typographic quotes are a part of the value {name}={value}; write plain ones: {name}=\"{}\"",
+                "{id}: typographic quotes are part of the value {name}={value}; use plain quotes: \
+                 {name}=\"{}\"",
                 value.trim_matches(curly)
             )));
         }
@@ -518,7 +521,7 @@ fn operations(element: &Element, found: &mut Vec<Finding>) {
                 .any(|earlier| earlier.0 == key.0 && earlier.1 == key.1)
         {
             found.push(Finding::warning(format!(
-                "{id}: two operations {name} have the same interval; only one of them runs"
+                "{id}: two {name} operations have the same interval; only one of them runs"
             )));
         }
         seen.push(key);

@@ -52,7 +52,7 @@ impl Shots {
         let last = failures.first().map(|newest| {
             let why = newest.reason.clone();
             let at_s = newest.completed_ms.unwrap_or_default() / 1000;
-            (why.unwrap_or_else(|| "nobody said why".into()), at_s)
+            (why.unwrap_or_else(|| "no reason given".into()), at_s)
         });
         Some(Self {
             node: it.name.to_string(),
@@ -77,7 +77,7 @@ impl Shots {
     /// Returns the hint for confirming the fencing manually.
     pub(crate) fn way_out(&self) -> String {
         let node = &self.node;
-        format!("If {node} is off for certain, say so: `crm node clearstate {node}`")
+        format!("If {node} is definitely off, confirm it: `crm node clearstate {node}`")
     }
 
     /// Returns the failures and the hint as sentences.
@@ -139,8 +139,7 @@ mod tests {
         let told = found[0].told().expect("it failed");
         assert_eq!(
             told,
-            "Fencing b has failed 2 times, last at 1970-01-01 00:00:04Z: no answer 4. If b is off \
-             for certain, say so: `crm node clearstate b`."
+            "Fencing b has failed 2 times, last at 1970-01-01 00:00:04Z: no answer 4. If b is definitely off, confirm it: `crm node clearstate b`."
         );
     }
 }

@@ -40,7 +40,7 @@ pub(crate) fn troubles(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>
     {
         found.push(Trouble {
             what: "cluster".into(),
-            why: "too few of those who vote are in reach to decide anything".into(),
+            why: "no quorum: too few voters are reachable".into(),
             is_sentence: false,
             look: "crm doctor".into(),
         });
@@ -121,12 +121,12 @@ pub(crate) fn list(troubles: &[Trouble]) -> Option<Entry> {
             what, why, look, ..
         } = trouble;
         Entry::Item(match trouble.is_sentence {
-            true => format!("{why}; look further: {look}"),
-            false => format!("{what}: {why}; look further: {look}"),
+            true => format!("{why}; details: {look}"),
+            false => format!("{what}: {why}; details: {look}"),
         })
     };
     let lines: Vec<Entry> = troubles.iter().map(line).collect();
-    (!lines.is_empty()).then(|| Entry::List("Troubles".into(), lines))
+    (!lines.is_empty()).then(|| Entry::List("Problems".into(), lines))
 }
 
 fn of_node(
@@ -140,27 +140,27 @@ fn of_node(
     let proof = protection.and_then(|one| one.proof.as_deref());
     let failures = shots.and_then(Shots::failures);
     let why = if it.unclean && it.online {
-        "it must be fenced: it failed in a way that only that cures".to_owned()
+        "must be fenced to recover from a failure".to_owned()
     } else if it.unclean {
         match protection.map(|one| one.by) {
             Some("nothing") => {
-                "lost, and nothing can prove that it is off: what it ran is started nowhere"
+                "lost, and nothing can prove that it is off: its resources are not recovered"
             }
-            _ => "lost, and not yet proven to be off: what it ran is not started elsewhere yet",
+            _ => "lost, and not yet proven to be off: its resources are not recovered yet",
         }
         .to_owned()
             + &failures
                 .as_ref()
                 .map_or(String::new(), |why| format!("; {why}"))
     } else if it.pending {
-        "it is coming, and has not joined yet".to_owned()
+        "joining the cluster".to_owned()
     } else if !it.online && it.expected_up {
         let proof = proof.map(|proof| format!(" (proof of its loss: {proof})"));
         format!("lost{}", proof.unwrap_or_default())
     } else if it.standby_on_fail && it.online {
-        "a failure put it in standby".to_owned()
+        "in standby because of a failure".to_owned()
     } else if !it.online && facts.node_kind(node) == NodeKind::Cluster {
-        "it is not there".to_owned()
+        "offline".to_owned()
     } else {
         return None;
     };
@@ -172,7 +172,7 @@ fn of_node(
             )
         }
         _ if failures.is_some() => format!(
-            "crm explain node {0}; if it is off for certain: crm node clearstate {0}",
+            "crm explain node {0}; if it is definitely off: crm node clearstate {0}",
             it.name
         ),
         _ => format!("crm explain node {}", it.name),
@@ -227,7 +227,7 @@ fn of_past(facts: &Facts, rsc: RscIdx) -> Option<Trouble> {
     if facts.rscs[rsc].flags.removed {
         return (!facts.rscs[rsc].active.is_empty()).then(|| Trouble {
             what,
-            why: "it is not configured any more and still runs".into(),
+            why: "no longer configured, but still running".into(),
             is_sentence,
             look: format!("crm explain {id}"),
         });

@@ -27,7 +27,7 @@ impl fmt::Display for UnderWay {
     /// `the start of db on n3 (in progress for 41s of at most 60s)`
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (rsc, task, node) = (&self.rsc, &self.task, &self.node);
-        write!(f, "the {task} of {rsc} on {node} (under way")?;
+        write!(f, "the {task} of {rsc} on {node} (in progress")?;
         let most = span::readable(self.at_most_ms);
         match self.for_s.and_then(|seconds| u64::try_from(seconds).ok()) {
             Some(seconds) => write!(f, " for {} of at most {most})", readable(seconds)),
@@ -100,7 +100,7 @@ mod tests {
         let told = awaited(&facts_of(&cib), 1041).expect("it is under way");
         assert_eq!(
             told.to_string(),
-            "the start of db on n1 (under way for 41s of at most 1m)"
+            "the start of db on n1 (in progress for 41s of at most 1m)"
         );
         let unknown = UnderWay {
             for_s: None,
@@ -108,7 +108,7 @@ mod tests {
         };
         assert_eq!(
             unknown.to_string(),
-            "the start of db on n1 (under way for at most 1m)"
+            "the start of db on n1 (in progress for at most 1m)"
         );
         assert_eq!(awaited(&facts_of(&Cib::empty()), 0), None);
     }

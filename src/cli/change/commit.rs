@@ -110,9 +110,9 @@ fn deed(
     old: Cib,
 ) -> Result<Committed, Refusal> {
     if terms.confirm_within_s.is_some() {
-        let text = format!("`{}` can't be taken back by itself", change.line());
+        let text = format!("`{}` can't be rolled back automatically", change.line());
         return Err(Failure::usage(text)
-            .cure("leave the time for a confirmation out")
+            .cure("omit the confirmation timeout")
             .into());
     }
     if let Some(mark) = &terms.shown {
@@ -207,7 +207,7 @@ fn write(
 /// Returns the error for a commit that was rejected as outdated.
 pub(crate) fn moved_on(why: &str) -> Failure {
     Failure::new(CrmExit::OLD, format!("nothing was changed: {why}"))
-        .cure("look at it again, and commit it again")
+        .cure("review the change and commit it again")
 }
 
 /// Checks that the preview was made for the current configuration.

@@ -27,7 +27,7 @@ impl Access for Copy {
     fn ask(&mut self, _: AdminRequest) -> Result<AdminAnswer, Failure> {
         Err(Failure::new(
             CrmExit::DISCONNECTED,
-            "only a running cluster can do this, and no copy of it",
+            "this requires a running cluster, not a copy of the CIB",
         ))
     }
 

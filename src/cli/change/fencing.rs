@@ -15,8 +15,8 @@ use crate::{
 /// Returns the warning shown before an operator confirms that a node is off.
 pub(crate) fn vouched(name: &str) -> String {
     format!(
-        "You vouch that {name} is off: its power is cut, or it has been started anew. If it still runs, what is started \
-         elsewhere now is active twice, and data that they share is destroyed."
+        "You confirm that {name} is off: it is powered down or has been rebooted. If it is still \
+         running, recovered resources will be active twice and shared data will be destroyed."
     )
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn is_on(
         return Some(format!("{name} is up, as far as the cluster knows"));
     }
     let known_off = facts.node_kind(at) == NodeKind::Cluster && !it.unclean;
-    known_off.then(|| format!("{name} is known to be off: nothing hangs on anybody's word"))
+    known_off.then(|| format!("{name} is known to be off: no confirmation is needed"))
 }
 
 /// Returns why the node cannot be fenced, if so.

@@ -159,7 +159,7 @@ fn checked(session: &Session, notes: &mut Vec<String>) -> Result<Element, Failur
     let others: Vec<String> = wrong.map(|finding| finding.text).collect();
     let mut help: Vec<String> = first.cure.into_iter().collect();
     if !others.is_empty() {
-        help.push(format!("also wrong: {}", others.join("; ")));
+        help.push(format!("other errors: {}", others.join("; ")));
     }
     Err(Failure {
         exit: first.wrong.unwrap_or(CrmExit::CONFIG),

@@ -95,7 +95,7 @@ fn log(shell: &mut Shell, last: usize, as_values: bool) -> Result<(), Failure> {
         return shell.say(&format!("{:#}", Value::from(values)));
     }
     if entries.is_empty() {
-        return shell.say("no change is remembered");
+        return shell.say("no changes are recorded");
     }
     for entry in &entries {
         shell.say(&line(entry))?;
@@ -143,7 +143,9 @@ fn show(shell: &mut Shell, entry: &HistoryEntry, xml: bool, full: bool) -> Resul
     match (both, &entry.patch) {
         (Some((old, new)), _) if !xml => shell.say(&lines_changed(&old, &new)),
         (_, Some(patch)) => shell.say(&pretty(patch)),
-        (_, None) => shell.say("what it changed is not kept: it was too much, or too long ago"),
+        (_, None) => {
+            shell.say("the diff of this change is not stored: it was too large or is too old")
+        }
     }
 }
 
@@ -151,7 +153,8 @@ fn pretty(patch: &str) -> String {
     match parse(patch.as_bytes(), &Limits::STORED) {
         Ok(element) => write::pretty(&Secrets::default().masked(&element)),
         Err(why) => format!(
-            "what it changed can't be read ({why}); --full prints the whole configuration after it"
+            "the diff of this change can't be read ({why}); --full prints the resulting \
+             configuration"
         ),
     }
 }

@@ -135,12 +135,12 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
         if let Some(it) = status.certificates.iter().find(|it| it.node == member.id) {
             let until = DateTime::from_epoch(it.until_s);
             let outdated = match it.outdated {
-                true => ", of the authority that is being replaced",
+                true => ", issued by the CA that is being replaced",
                 false => "",
             };
             let number = it.generation;
             out.push_str(&format!(
-                "      certificate {number}, good until {until}{outdated}\n"
+                "      certificate {number}, valid until {until}{outdated}\n"
             ));
         }
     }

@@ -104,7 +104,7 @@ fn looked_at(
         // permitted part.
         Err(hidden) if asks && hidden.exit == CrmExit::INSUFFICIENT_PRIV && !how.safe => {
             shell.show(&format!(
-                "What will be done can't be foreseen: {}",
+                "The effect can't be previewed: {}",
                 hidden.message
             ))?;
             agreed(shell)?;
@@ -139,7 +139,7 @@ fn looked_at(
             CrmExit::UNSAFE,
             format!("nothing was changed, because of: {}", rails.join("; ")),
         )
-        .cure("change it, or leave --safe out if it is meant"));
+        .cure("revise the change, or omit --safe if this is intended"));
     }
     if how.dry_run {
         return Ok(false);
@@ -154,15 +154,13 @@ fn looked_at(
         match write_as_shown(access, old, new, quorum, &digest, within_s)? {
             Tried::Written => break,
             Tried::Otherwise(again) if asks => {
-                shell.say("The cluster changed meanwhile; now it is this:")?;
+                shell.say("The cluster state has changed; the new plan is:")?;
                 shell.show(&forecast::as_text(&again))?;
                 agreed(shell)?;
                 seen = *again;
             }
             Tried::Otherwise(_) => {
-                return Err(moved_on(
-                    "what the cluster would do is not what was shown any more",
-                ));
+                return Err(moved_on("the effect no longer matches the preview"));
             }
         }
     }
@@ -191,7 +189,8 @@ fn on_trial(shell: &mut Shell, how: &Committing) -> Result<(), Failure> {
     let end = i64::try_from(within_s).unwrap_or(i64::MAX);
     let end = DateTime::from_epoch(clock::wall_s().saturating_add(end));
     shell.say(&format!(
-        "On trial for {}: `crm configure confirm` keeps it, or it is taken back at {end}.",
+        "Awaiting confirmation for {}: run `crm configure confirm`, or the change is rolled back \
+         at {end}.",
         span::readable(within_s * 1000)
     ))
 }
@@ -209,9 +208,9 @@ pub(crate) fn end_trial(shell: &mut Shell, keep: bool) -> Result<(), Failure> {
     change::end_trial(&mut *shell.access, keep, "")?;
     shell.session = None;
     shell.say(if keep {
-        "confirmed: it stays"
+        "change confirmed"
     } else {
-        "taken back"
+        "change rolled back"
     })
 }
 
@@ -224,9 +223,9 @@ pub(crate) fn change(
     work(session)?;
     for it in session.document.followed() {
         let now = match it.to {
-            Some(to) => format!("is about {to} now, which {} is part of", it.from),
+            Some(to) => format!("now refers to {to}, which contains {}", it.from),
             None => format!(
-                "is gone: it was about two members of one, {} among them",
+                "was removed: it referred to two members of the same resource, including {}",
                 it.from
             ),
         };

@@ -348,7 +348,7 @@ fn show(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     for word in &obscure {
         secrets.and(&word["obscure:".len()..]).map_err(|why| {
             Failure::usage(format!("{word}: {why}"))
-                .cure("a pattern of a shell for names, for example obscure:ip*")
+                .cure("use a shell pattern that matches names, for example obscure:ip*")
         })?;
     }
     let text = text_of(shell.session()?, &words, Some(&secrets))?;

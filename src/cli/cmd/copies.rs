@@ -45,7 +45,7 @@ pub(crate) fn new(shell: &mut Shell, name: &str, words: &[String]) -> Result<(),
         shadow::create(&mut *behind_shadow(), name, force)?;
     }
     begin(shell, name)?;
-    shell.say(&format!("{name}: copy made"))
+    shell.say(&format!("{name}: shadow CIB created"))
 }
 
 /// Switches to a shadow CIB or back to the live CIB.
@@ -56,7 +56,7 @@ pub(crate) fn enter(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure
     }
     if !shell.deferred {
         return Err(
-            Failure::usage("this lasts as long as the shell, and that ends now").cure(format!(
+            Failure::usage("this setting only lasts for an interactive session").cure(format!(
                 "at a prompt: crm, then cib use {name}; for one command: CIB_shadow={name} crm ..."
             )),
         );
@@ -97,8 +97,8 @@ fn leaving(shell: &mut Shell) -> Result<(), Failure> {
 }
 
 fn no_copy(name: &str) -> Failure {
-    Failure::new(CrmExit::NO_SUCH, format!("there is no copy {name:?}"))
-        .cure("crm cib list lists them; crm cib new NAME makes one")
+    Failure::new(CrmExit::NO_SUCH, format!("there is no shadow CIB {name:?}"))
+        .cure("crm cib list lists them; crm cib new NAME creates one")
 }
 
 /// Returns the named shadow CIB, or else the active one.
@@ -107,7 +107,7 @@ fn meant(shell: &Shell, name: Option<&str>) -> Result<String, Failure> {
     name.map(str::to_owned)
         .or_else(|| shell.copy.clone())
         .or_else(active)
-        .ok_or_else(|| Failure::usage("which copy?").cure("crm cib list lists them"))
+        .ok_or_else(|| Failure::usage("no shadow CIB specified").cure("crm cib list lists them"))
 }
 
 /// Replaces the cluster's configuration with that of a shadow CIB.
@@ -126,17 +126,15 @@ pub(crate) fn reset(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure
     let name = meant(shell, name)?;
     checked(&name)?;
     shadow::renew(&mut *behind_shadow(), &name)?;
-    shell.say(&format!("{name}: as the cluster is"))
+    shell.say(&format!("{name}: reset to the live CIB"))
 }
 
 /// Deletes shadow CIBs.
 pub(crate) fn delete(shell: &mut Shell, names: &[String]) -> Result<(), Failure> {
     for name in names {
         if shell.copy.as_deref() == Some(name) {
-            return Err(
-                Failure::new(CrmExit::UNSAFE, format!("{name} is being worked on"))
-                    .cure("cib use live first"),
-            );
+            return Err(Failure::new(CrmExit::UNSAFE, format!("{name} is in use"))
+                .cure("cib use live first"));
         }
         let file = access::shadow_file(OsStr::new(name));
         if !file.exists() {
@@ -239,14 +237,17 @@ pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Resu
     );
     let name = name.unwrap_or(&own);
     if name.is_empty() || name.contains('/') || name == LIVE {
-        return Err(Failure::usage(format!("{name:?} is no name for a copy")));
+        return Err(Failure::usage(format!(
+            "{name:?} is not a valid name for a shadow CIB"
+        )));
     }
     let copy = access::shadow_file(OsStr::new(name));
     if copy.exists() && !shell.force {
-        return Err(
-            Failure::new(CrmExit::EXISTS, format!("there is a copy {name:?} already"))
-                .cure("crm -F replaces it; or give another name behind the input's"),
-        );
+        return Err(Failure::new(
+            CrmExit::EXISTS,
+            format!("shadow CIB {name:?} already exists"),
+        )
+        .cure("crm -F replaces it; or give another name after the input"));
     }
     let mut root = cib.into_root();
     // Drop the saved evaluation time, so that the copy behaves like any other configuration.

@@ -45,7 +45,7 @@ pub fn run(shell: &mut Shell, doctor: &Doctor) -> Result<(), Failure> {
         let values: Vec<Value> = found.iter().map(as_json).collect();
         shell.say(&format!("{:#}", Value::from(values)))?;
     } else if found.is_empty() {
-        shell.say("nothing was found")?;
+        shell.say("no problems found")?;
     } else {
         let texts: Vec<String> = found.iter().map(as_text).collect();
         shell.show(&texts.join("\n"))?;
@@ -74,7 +74,7 @@ fn as_text(it: &Finding) -> String {
     let command = if it.command.is_empty() {
         String::new()
     } else {
-        format!("\n    type: {}", it.command)
+        format!("\n    fix: {}", it.command)
     };
     format!("{word}: {}\n    {}{command}", it.what, it.why)
 }

@@ -34,7 +34,7 @@ pub fn run(shell: &mut Shell, drill: &Drill) -> Result<(), Failure> {
         },
         (None, None) if drill.all_single_failures => Loss::EachNode,
         (None, None) => {
-            return Err(Failure::usage("what fails is not said")
+            return Err(Failure::usage("no failure scenario specified")
                 .cure("crm drill --node NODE, --site SITE, or --all-single-failures"));
         }
     };
@@ -51,7 +51,7 @@ pub fn run(shell: &mut Shell, drill: &Drill) -> Result<(), Failure> {
     } else {
         let texts: Vec<String> = verdicts.iter().map(as_text).collect();
         if !away.is_empty() {
-            shell.say(&format!("Already out of use: {}\n", away.join(", ")))?;
+            shell.say(&format!("Already unavailable: {}\n", away.join(", ")))?;
         }
         shell.show(&texts.join("\n"))?;
     }
@@ -67,7 +67,7 @@ pub fn run(shell: &mut Shell, drill: &Drill) -> Result<(), Failure> {
         CrmExit::UNSATISFIED,
         format!("services are lost with {}", fatal.join(", ")),
     )
-    .cure("crm explain RESOURCE --node NODE tells what keeps it off the other nodes"))
+    .cure("crm explain RESOURCE --node NODE shows why it cannot run on another node"))
 }
 
 /// The failure to simulate.
@@ -147,9 +147,9 @@ fn wanted(facts: &Facts, votes: &Votes, loss: &Loss) -> Result<Vec<forecast::Fai
             let text = format!("no node has the attribute {by}={site}");
             return Err(
                 Failure::new(CrmExit::NO_SUCH, text).cure(if known.is_empty() {
-                    format!("give nodes one: crm node attribute NODE set {by} {site}")
+                    format!("set it with: crm node attribute NODE set {by} {site}")
                 } else {
-                    format!("there are: {}", known.join(", "))
+                    format!("known values: {}", known.join(", "))
                 }),
             );
         }
@@ -182,7 +182,7 @@ fn as_text(verdict: &Verdict) -> String {
         notes.push(format!("fenced: {}", list(&verdict.fenced)));
     }
     if failure.quorate == Some(false) {
-        notes.push("the rest has NO quorum".to_owned());
+        notes.push("the remaining nodes have NO quorum".to_owned());
     }
     let notes = if notes.is_empty() {
         String::new()
@@ -201,7 +201,7 @@ fn as_text(verdict: &Verdict) -> String {
     }
     out.push_str(&waits_text(verdict));
     if verdict.fates.is_empty() {
-        out.push_str("  nothing runs that could be lost\n");
+        out.push_str("  no resources are running\n");
     }
     for (node, what, left, all) in &verdict.capacity {
         out.push_str(&format!("  left on {node}: {what} {left} of {all}\n"));

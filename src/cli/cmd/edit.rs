@@ -38,7 +38,7 @@ pub(super) fn edit(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
         return result;
     }
     result.map_err(|failure| {
-        let kept = format!("what you wrote is in {}", file.display());
+        let kept = format!("your edits are saved in {}", file.display());
         let help = match &failure.help {
             Some(help) => format!("{help}; {kept}"),
             None => kept,
@@ -92,7 +92,7 @@ fn edited(file: &Path) -> Result<(), Failure> {
     let _elsewhere = Elsewhere::begin();
     #[expect(
         clippy::disallowed_methods,
-        reason = "an editor needs the terminal, which crate::process does not give away"
+        reason = "an editor needs the terminal, which crate::process does not pass on"
     )]
     let ended = std::process::Command::new(words.next().unwrap_or("vi"))
         .args(words)

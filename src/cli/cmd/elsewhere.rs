@@ -10,98 +10,104 @@ use crate::{
 const ANSWERS: &[(&str, &str, &str)] = &[
     (
         "assist",
-        "templates of configurations are not kept",
-        "crm configure rsc_template makes one for primitives; crm configure colocation with a negative score keeps apart",
+        "configuration templates are not supported",
+        "crm configure rsc_template creates a template for primitives; crm configure colocation \
+         with a negative score keeps resources apart",
     ),
     (
         "cibstatus",
-        "the status of the cluster is not edited",
-        "systole simulate tries events on a copy: -u, -d, -f NODE, -i and -F for operations, -q for quorum, -g and -r for tickets",
+        "editing the cluster status is not supported",
+        "systole simulate injects events into a copy: -u, -d, -f NODE, -i and -F for operations, \
+         -q for quorum, -g and -r for tickets",
     ),
     (
         "corosync",
-        "there is no Corosync: nodes speak to each other directly",
+        "Corosync is not used: nodes communicate directly",
         "crm cluster status shows members and paths; crm cluster set-address, role, join and remove change them",
     ),
     (
         "options",
-        "the shell keeps no preferences",
-        "EDITOR names the editor, NO_COLOR ends colours, -w waits, -F forces, --json is for programs",
+        "the shell stores no preferences",
+        "EDITOR selects the editor, NO_COLOR disables colours, -w waits, -F forces, --json gives \
+         machine-readable output",
     ),
     (
         "script",
-        "the shell runs no scripts on other machines",
-        "crm -f FILE runs a file of commands; crm apply -f FILE makes the configuration what a file says",
+        "running scripts on other nodes is not supported",
+        "crm -f FILE runs a file of commands; crm apply -f FILE replaces the configuration with a \
+         file",
     ),
     (
         "template",
-        "templates of configurations are not kept",
-        "crm configure load update FILE reads one; cib-examples has some to begin with",
+        "configuration templates are not supported",
+        "crm configure load update FILE loads a configuration; see cib-examples for starting \
+         points",
     ),
     (
         "cluster start",
-        "the daemon is a service of this machine",
+        "the daemon is managed by systemd",
         "systemctl start systole",
     ),
     (
         "cluster restart",
-        "the daemon is a service of this machine",
-        "systemctl reload systole: the daemon starts anew, and what runs goes on",
+        "the daemon is managed by systemd",
+        "systemctl reload systole restarts the daemon without stopping resources",
     ),
     (
         "cluster enable",
-        "the daemon is a service of this machine",
+        "the daemon is managed by systemd",
         "systemctl enable systole",
     ),
     (
         "cluster disable",
-        "the daemon is a service of this machine",
+        "the daemon is managed by systemd",
         "systemctl disable systole",
     ),
     (
         "cluster copy",
-        "the shell copies no files between machines",
-        "scp; what the cluster needs of its configuration is on all nodes already",
+        "copying files between nodes is not supported",
+        "use scp; the cluster configuration is already replicated to all nodes",
     ),
     (
         "cluster diff",
-        "the shell compares no files between machines",
-        "crm doctor says what differs between nodes and matters",
+        "comparing files between nodes is not supported",
+        "crm doctor reports relevant differences between nodes",
     ),
     (
         "cluster run",
-        "the shell runs no commands on other machines",
+        "running commands on other nodes is not supported",
         "ssh",
     ),
     (
         "cluster rename",
-        "the cluster has no name that anything depends on",
+        "nothing depends on the cluster name",
         "crm configure property cluster-name=NAME",
     ),
     (
         "cluster crash_test",
-        "faults are tried with other words",
-        "crm drill --node NODE --really, or systole lab chaos on namespaces of this machine",
+        "fault injection uses other commands",
+        "crm drill --node NODE --really, or systole lab chaos in local network namespaces",
     ),
     (
         "cluster geo",
-        "sites are tied together by a booth of your own",
-        "crm configure rsc_ticket and crm site ticket are there for it",
+        "geo clusters require your own booth setup",
+        "use crm configure rsc_ticket and crm site ticket with it",
     ),
     (
         "configure rsctest",
-        "resources are tested one by one, where they are",
+        "resources are tested individually on the local node",
         "crm maintenance action RESOURCE monitor, crm ra validate AGENT NAME=VALUE, or crm configure simulate",
     ),
     (
         "configure user",
-        "access of users is written in the way of newer schemas",
+        "user permissions use the ACL syntax of newer schemas",
         "crm configure acl_target USER ROLE",
     ),
     (
         "history refresh",
-        "transitions are read from this node's disk each time",
-        "crm report collects files of a time; systole simulate and crm history show read a saved input by its path",
+        "transitions are always read from this node's disk, so there is nothing to refresh",
+        "crm report collects the files for a period; systole simulate and crm history show read a \
+         saved input by its path",
     ),
 ];
 
@@ -114,9 +120,7 @@ pub(crate) fn answer(shell: &mut Shell, word: &str, rest: &[String]) -> Result<(
         return quorum::result(&ring);
     }
     let found = ANSWERS.iter().find(|(known, ..)| *known == word);
-    let (text, cure) = found.map_or(("it means nothing here", "help"), |(_, text, cure)| {
-        (*text, *cure)
-    });
+    let (text, cure) = found.map_or(("not supported", "help"), |(_, text, cure)| (*text, *cure));
     let said = Failure::new(CrmExit::UNIMPLEMENTED, format!("crm {word}: {text}"));
     Err(said.cure(cure))
 }

@@ -106,7 +106,7 @@ pub(super) fn run(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
     }
     if !older.is_empty() {
         let text = format!(
-            "{} older ones are left out: --last says how many",
+            "{} older events omitted; use --last to show more",
             older.len()
         );
         shell.warn(&text);
@@ -115,7 +115,7 @@ pub(super) fn run(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
     let from_s = from_s.or(shown.first().map(|event| event.time_s));
     let more = journal(from_s, asked.to_s.or(shell.past.to_s));
     shell.show(&lines.join("\n"))?;
-    shell.say(&format!("What daemons and agents wrote beside it: {more}"))
+    shell.say(&format!("Daemon and agent logs: {more}"))
 }
 
 /// Resolves arguments to node and resource names, and to the start time of a named transition.

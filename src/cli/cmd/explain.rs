@@ -65,7 +65,7 @@ pub fn run(shell: &mut Shell, explain: &Explain) -> Result<(), Failure> {
             return shell.show(&(text + &said::as_text(&words)));
         }
         (None, []) => {
-            return Err(Failure::usage("what is to be explained is missing")
+            return Err(Failure::usage("no resource, node or transition specified")
                 .cure("crm explain RESOURCE, crm explain node NODE, or crm explain --transition"));
         }
         (None, [.., word]) => {

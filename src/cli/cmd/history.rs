@@ -58,7 +58,8 @@ fn names_in(data: &Path) -> Result<Vec<saved::Name>, Failure> {
         let failure = Failure::from(error);
         let text = format!("{}: {failure}", folder.display());
         Failure::new(failure.exit, text).cure(
-            "transitions are kept on the node that is the coordinator (crm status names it), readable for root",
+            "transitions are saved on the coordinator (see crm status) and are readable only by \
+             root",
         )
     })?;
     if names.is_empty() {
@@ -73,9 +74,9 @@ pub(super) fn none_kept() -> Failure {
 
 fn none_kept_in(data: &Path) -> Failure {
     let folder = saved::folder(data);
-    let text = format!("no transition is kept in {}", folder.display());
+    let text = format!("no transition is saved in {}", folder.display());
     Failure::new(CrmExit::NO_SUCH, text)
-        .cure("they are kept on the node that is the coordinator: crm status names it")
+        .cure("transitions are saved on the coordinator; see crm status")
 }
 
 /// Returns the latest transitions of all nodes, oldest first, and the nodes whose transitions are
@@ -134,9 +135,9 @@ pub(super) fn about(shell: &mut Shell, words: &[String]) -> Result<(), Failure> 
         }
     }
     if found.is_empty() {
-        let text = format!("nothing was done about {}", words.join(", "));
+        let text = format!("no actions are recorded for {}", words.join(", "));
         return Err(Failure::new(CrmExit::NO_SUCH, text)
-            .cure("crm history transitions shows all that is kept"));
+            .cure("crm history transitions lists all saved transitions"));
     }
     shell.say(&found.join("\n"))
 }

@@ -62,7 +62,8 @@ fn apply(shell: &mut Shell, words: &args::Import, mut read: Import) -> Result<()
     let nodes = shell.session()?.document.nodes();
     for node in read.keep_nodes(&nodes) {
         shell.warn(&format!(
-            "{node} is no node of this cluster yet, and what is said of it is left out; let it join, and import again"
+            "{node} is not a node of this cluster yet, so its settings are skipped; join it and \
+             import again"
         ));
     }
     if !words.how.json && !words.quiet {
@@ -73,8 +74,8 @@ fn apply(shell: &mut Shell, words: &args::Import, mut read: Import) -> Result<()
     if !stopped.is_empty() {
         let names = stopped.join(" ");
         shell.warn(&format!(
-            "{names}: another resource takes the addresses over, and this one stops first; when that is done, delete it: \
-             crm configure delete {names}"
+            "{names}: stopped so that another resource can take over the addresses; afterwards, \
+             delete it: crm configure delete {names}"
         ));
     }
     if shell.deferred {
@@ -101,10 +102,10 @@ fn source(word: &str, kind: Option<import::Kind>) -> Result<Source, Failure> {
         .as_deref()
         .is_some_and(|node| node.is_empty() || node.contains(char::is_whitespace))
     {
-        return Err(
-            Failure::usage(format!("{word}: there is no node in front of the ="))
-                .cure("write NODE=FILE, for example lb1=keepalived.conf"),
-        );
+        return Err(Failure::usage(format!(
+            "{word}: the node name before = is missing or invalid"
+        ))
+        .cure("write NODE=FILE, for example lb1=keepalived.conf"));
     }
     let (name, bytes) = if file == "-" {
         let mut bytes = Vec::new();
@@ -162,7 +163,7 @@ fn included(from: &str, pattern: &str) -> Result<Vec<blocks::Text>, String> {
         paths.extend(found.filter_map(Result::ok).filter(|path| path.is_file()));
     }
     if paths.is_empty() && !pattern.contains(['*', '?', '[', '{']) {
-        return Err(format!("{} is not there", folder.join(pattern).display()));
+        return Err(format!("{} does not exist", folder.join(pattern).display()));
     }
     let read = |path: PathBuf| {
         let name = path.display().to_string();
@@ -180,13 +181,13 @@ fn as_comments(read: &Import) -> String {
     let mut out = String::new();
     // The steps come first, because there is a note for every input line.
     if !read.steps.is_empty() {
-        out.push_str("# To be typed before it, once:\n");
+        out.push_str("# Run once before loading:\n");
         for step in &read.steps {
             out.push_str(&format!("#   {step}\n"));
         }
         out.push_str("#\n");
     }
-    out.push_str("# What became of each line:\n");
+    out.push_str("# How each line was converted:\n");
     for note in &read.notes {
         // Quoted input may contain a line break, which would end the comment.
         out.push_str(&format!(

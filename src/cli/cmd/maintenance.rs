@@ -54,7 +54,7 @@ fn by_hand(shell: &mut Shell, id: &str, action: &str) -> Result<(), Failure> {
     if changes && facts.rscs[rsc].flags.managed && !shell.force {
         return Err(Failure::new(
             CrmExit::UNSAFE,
-            format!("the cluster takes care of {id} and would undo that"),
+            format!("{id} is managed by the cluster, which would undo this action"),
         )
         .cure(format!("crm maintenance on {id} first, or crm -F")));
     }

@@ -27,7 +27,7 @@ pub(super) fn get_properties(shell: &mut Shell, names: &[String]) -> Result<(), 
             let known = options::find(name).is_some();
             let text = match known {
                 true => format!("{name} is not set and has no default"),
-                false => format!("there is no cluster option {name:?}, and nobody set one"),
+                false => format!("there is no cluster option {name:?}, built-in or configured"),
             };
             Failure::new(CrmExit::NO_SUCH, text)
                 .cure("crm_attribute --list-options=cluster --all lists them")
@@ -71,8 +71,10 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
         .split_once('.')
         .map_or((None, rest), |(op, name)| (Some(op), name));
     if name.is_empty() {
-        return Err(Failure::usage(format!("{path:?} names nothing"))
-            .cure("ID.NAME, or RESOURCE.OPERATION.NAME"));
+        return Err(
+            Failure::usage(format!("{path:?} does not name an attribute"))
+                .cure("ID.NAME, or RESOURCE.OPERATION.NAME"),
+        );
     }
     edit(shell, |root| {
         let configuration = root.child_or_new("configuration");
@@ -93,8 +95,10 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
         match done {
             Some(true) => Ok(()),
             Some(false) => Err(
-                Failure::new(CrmExit::NO_SUCH, format!("{id} has no {name}"))
-                    .cure("set changes what is there; crm resource param and meta add something"),
+                Failure::new(CrmExit::NO_SUCH, format!("{id} has no {name}")).cure(
+                    "set only changes existing values; add new ones with crm resource param \
+                         or meta",
+                ),
             ),
             None => Err(
                 Failure::new(CrmExit::NO_SUCH, format!("there is no object {id:?}"))
@@ -136,7 +140,8 @@ pub(super) fn monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(), F
         });
     for time in std::iter::once(interval).chain(timeout) {
         span::parse_ms(time).map_err(|_| {
-            Failure::usage(format!("{time:?} is no time")).cure("write for example 10s:20s")
+            Failure::usage(format!("{time:?} is not a valid duration"))
+                .cure("write for example 10s:20s")
         })?;
     }
     edit(shell, |root| {
@@ -282,13 +287,13 @@ fn filtered(program: &str, text: String) -> Result<String, Failure> {
         .build()?;
     let ended = runtime.block_on(process::run(spec, std::future::pending()));
     match ended.how {
-        How::Exited(0) if ended.stdout.truncated() => Err(failed("it writes too much".into())),
+        How::Exited(0) if ended.stdout.truncated() => Err(failed("output is too large".into())),
         How::Exited(0) => Ok(ended.stdout.text()),
         How::Exited(code) => {
             let said = ended.stderr.text();
             Err(failed(format!("exit code {code}: {}", said.trim())))
         }
-        how => Err(failed(format!("it did not end well: {how:?}"))),
+        how => Err(failed(format!("terminated abnormally: {how:?}"))),
     }
 }
 

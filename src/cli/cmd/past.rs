@@ -127,7 +127,7 @@ fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
                 json: false,
             },
         ),
-        (_, [.., more]) => Err(Failure::usage(format!("{more:?} is too much"))
+        (_, [.., more]) => Err(Failure::usage(format!("unexpected argument {more:?}"))
             .cure("crm history transition [log|tags|showdot|save] [NUMBER [NAME]]")),
         (_, []) => Ok(()),
     }
@@ -205,8 +205,8 @@ impl Form {
             None | Some("svg") => Ok((Form::Svg, file)),
             Some("dot" | "gv") => Ok((Form::Dot, file)),
             Some(other) => Err(
-                Failure::usage(format!("a plan can't be drawn as {other:?}")).cure(format!(
-                    "svg or dot; Graphviz makes more of the latter: dot -T{other}"
+                Failure::usage(format!("unsupported graph format {other:?}")).cure(format!(
+                    "use svg or dot; Graphviz converts dot to other formats: dot -T{other}"
                 )),
             ),
         }
@@ -257,7 +257,7 @@ fn info(shell: &mut Shell) -> Result<(), Failure> {
     let unknown = || "an unknown time".to_owned();
     let (first, last) = (time(names.first()), time(names.last()));
     shell.say(&format!(
-        "Transitions: {} from {} to {}\nKept in: {}",
+        "Transitions: {} from {} to {}\nSaved in: {}",
         names.len(),
         first.unwrap_or_else(unknown),
         last.unwrap_or_else(unknown),
@@ -273,8 +273,11 @@ fn files(shell: &mut Shell, inputs: &[String]) -> Result<(), Failure> {
         .map(|input| {
             let name = saved::meant(data, input).filter(|name| names.contains(name));
             name.ok_or_else(|| {
-                Failure::new(CrmExit::NO_SUCH, format!("no transition {input:?} is kept"))
-                    .cure("crm history transitions lists them")
+                Failure::new(
+                    CrmExit::NO_SUCH,
+                    format!("there is no saved transition {input:?}"),
+                )
+                .cure("crm history transitions lists them")
             })
         })
         .collect::<Result<_, _>>()?;
@@ -293,8 +296,8 @@ fn prompted(shell: &Shell) -> Result<(), Failure> {
         return Ok(());
     }
     Err(
-        Failure::usage("this lasts as long as the shell, and that ends now")
-            .cure("say it at a prompt: crm, then history"),
+        Failure::usage("this setting only lasts for an interactive session")
+            .cure("run it interactively: crm, then history"),
     )
 }
 
@@ -302,7 +305,7 @@ fn time_s(text: &str) -> Result<i64, Failure> {
     let now = DateTime::from_epoch(clock::wall_s());
     let date = DateTime::parse(text, now);
     date.map(DateTime::epoch_s).map_err(|_| {
-        Failure::usage(format!("{text:?} is no point of time"))
+        Failure::usage(format!("{text:?} is not a valid date and time"))
             .cure("write for example \"2026-11-27 10:00:00Z\"")
     })
 }
@@ -311,7 +314,7 @@ fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
     let Some(pattern) = pattern.filter(|word| *word != "show") else {
         let lines: Vec<String> = shell.past.without.iter().map(ToString::to_string).collect();
         return match lines.as_slice() {
-            [] => shell.say("nothing is left out"),
+            [] => shell.say("nothing is excluded"),
             lines => shell.say(&lines.join("\n")),
         };
     };
@@ -321,7 +324,9 @@ fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
         return Ok(());
     }
     let pattern = Regex::new(pattern).map_err(|error| {
-        Failure::usage(format!("{pattern:?} is no regular expression: {error}"))
+        Failure::usage(format!(
+            "{pattern:?} is not a valid regular expression: {error}"
+        ))
     })?;
     shell.past.without.push(pattern);
     Ok(())

@@ -46,7 +46,7 @@ pub(crate) fn run(shell: &mut Shell, command: &Ra) -> Result<(), Failure> {
         Ra::Providers { class, .. } => Err(Failure::usage(format!(
             "agents of class {class} have no provider"
         ))
-        .cure("only those of class ocf have")),
+        .cure("only ocf agents have a provider")),
         Ra::Info { agent } => {
             // Cluster options of Pacemaker's daemons are described like an agent's parameters.
             if let Some((what, options)) = show::daemon::options(agent) {

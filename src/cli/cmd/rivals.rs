@@ -42,9 +42,10 @@ pub(super) fn given_up(
     let names: Vec<String> = found.iter().map(ToString::to_string).collect();
     let names = names.join(", ");
     if shell.force {
-        shell.warn(&format!("removed, too: {names}"));
+        shell.warn(&format!("also removed: {names}"));
         return Ok(found);
     }
-    let agreed = shell.person && shell.ask(&format!("This stays: {names}. Remove it, too?"))?;
+    let agreed =
+        shell.person && shell.ask(&format!("Conflicting attributes: {names}. Remove them?"))?;
     Ok(if agreed { found } else { Vec::new() })
 }

@@ -47,7 +47,8 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::Secret) -> Result<(), Failur
             let again = now.as_deref() == Some(REFERENCE) && shell.access.live();
             if let Some(node) = running_on(&facts_of(&shell.cib()?), id).filter(|_| again) {
                 shell.warn(&format!(
-                    "{id} runs on {node} as it was started, and knows the new value after: crm resource restart {id}"
+                    "{id} is running on {node} with the old value; to apply the new one: crm \
+                     resource restart {id}"
                 ));
             }
             Ok(())
@@ -90,7 +91,9 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::Secret) -> Result<(), Failur
                     CrmExit::CONFIG,
                     format!("{param} of {id} has a secret, and another value in the configuration"),
                 )
-                .cure("crm resource secret RESOURCE stash PARAMETER takes that value")),
+                .cure(
+                    "crm resource secret RESOURCE stash PARAMETER stores that value as the secret",
+                )),
                 None => Err(not_set(id, param)),
             }
         }
@@ -131,10 +134,14 @@ fn keep(shell: &mut Shell, file: &File, value: &str) -> Result<(), Failure> {
         .filter_map(|it| Some(format!("{}: {}", it.node, it.why.as_ref()?)))
         .collect();
     if !refused.is_empty() {
-        let text = format!("not every node keeps the secret: {}", refused.join("; "));
+        let text = format!(
+            "failed to store the secret on some nodes: {}",
+            refused.join("; ")
+        );
         if !shell.force {
             return Err(Failure::new(CrmExit::ERROR, text).cure(format!(
-                "the configuration was not changed; mend it and say this again, or copy {0} and {0}.sign there and use --force",
+                "the configuration was not changed; fix the problem and retry, or copy {0} and \
+                 {0}.sign to those nodes and use --force",
                 file.path().display()
             )));
         }
@@ -147,7 +154,7 @@ fn keep(shell: &mut Shell, file: &File, value: &str) -> Result<(), Failure> {
         .collect();
     if !away.is_empty() {
         shell.warn(&format!(
-            "not reached: {}; it gets the secret when it is back",
+            "not reached: {}; the secret is delivered on rejoin",
             away.join(", ")
         ));
     }
@@ -166,7 +173,8 @@ fn keep(shell: &mut Shell, file: &File, value: &str) -> Result<(), Failure> {
 fn by_hand(shell: &mut Shell, file: &File, nodes: &[String]) {
     if !nodes.is_empty() {
         shell.warn(&format!(
-            "copy {0} and {0}.sign to {1} too: secrets are brought to members by their daemons, and to nobody else",
+            "copy {0} and {0}.sign to {1} too: secrets are distributed only to running cluster \
+             members",
             file.path().display(),
             nodes.join(", ")
         ));
@@ -230,7 +238,7 @@ impl File {
         let sign = path.with_file_name(format!("{}.sign", self.param));
         let sign = std::fs::read_to_string(sign).map_err(missing)?;
         if sign.split_whitespace().next() != Some(digest::bytes(&value).as_str()) {
-            let text = format!("{} does not fit its signature", path.display());
+            let text = format!("{} does not match its signature", path.display());
             return Err(Failure::new(CrmExit::DIGEST, text).cure("set it again"));
         }
         Ok(String::from_utf8_lossy(&value)

@@ -232,7 +232,7 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         if !hidden.is_empty() {
             let hidden = hidden.join(", ");
             lines.push(format!(
-                "  * Seen in part: ACLs hide {hidden}, and what follows from them"
+                "  * Partial view: ACLs hide {hidden}, and anything derived from them"
             ));
         }
     }
@@ -310,7 +310,7 @@ fn hanging_disk(cluster: &ClusterStatus) -> Option<String> {
     let busy_ms = cluster.more["disk_busy_ms"].as_u64()?;
     (busy_ms > DISK_HANGS_MS).then(|| {
         let busy = crate::terms::span::readable(busy_ms);
-        format!("DISK HANGS on this node: a write has not ended for {busy}; look at dmesg")
+        format!("DISK HANGS on this node: a write has been pending for {busy}; check dmesg")
     })
 }
 
@@ -319,7 +319,8 @@ fn full_disk(cluster: &ClusterStatus) -> Option<String> {
     let free = cluster.more["disk_free_mib"].as_u64()?;
     (free < DISK_FULL_MIB).then(|| {
         format!(
-            "DISK FULL on this node: {free} MiB are left for its log, without which its daemon ends; look at df -h"
+            "DISK FULL on this node: {free} MiB left; the daemon exits if it cannot write its \
+             log; check df -h"
         )
     })
 }
@@ -337,7 +338,8 @@ fn in_vain(cluster: &ClusterStatus) -> Option<String> {
     };
     (!deeds.is_empty()).then(|| {
         format!(
-            "IN VAIN, again and again: {}{more}; crm resource refresh RESOURCE has it looked at anew",
+            "Actions repeating without effect: {}{more}. Run `crm resource refresh RESOURCE` to \
+             probe again.",
             deeds.join(", ")
         )
     })
@@ -355,8 +357,8 @@ fn votes(cluster: &ClusterStatus) -> String {
         let note = match (member.role, does(member)) {
             (MemberRole::Witness, true) => " (witness)",
             (MemberRole::Witness, false) => " (witness, does not vote yet)",
-            (MemberRole::Voter, false) => " (to vote)",
-            (MemberRole::Learner, true) => " (for a voter that is lost)",
+            (MemberRole::Voter, false) => " (not voting yet)",
+            (MemberRole::Learner, true) => " (replacing a lost voter)",
             _ => "",
         };
         format!("{}{note}", member.name)
@@ -369,7 +371,7 @@ fn votes(cluster: &ClusterStatus) -> String {
     if learners.is_empty() {
         format!("Votes: {}", list(true))
     } else {
-        format!("Votes: {}; learns: {learners}", list(true))
+        format!("Votes: {}; learners: {learners}", list(true))
     }
 }
 
@@ -400,7 +402,8 @@ fn on_trial(trial: &TrialNote) -> String {
     };
     let left = u64::try_from(trial.until_s - clock::wall_s()).unwrap_or(0);
     format!(
-        "ON TRIAL: change {}{by}{comment} is taken back in {} unless: crm configure confirm",
+        "UNCONFIRMED: change {}{by}{comment} is rolled back in {} unless you run: crm configure \
+         confirm",
         trial.number,
         crate::terms::span::readable(left * 1000)
     )

@@ -37,7 +37,7 @@ pub(crate) fn run(shell: &mut Shell, trace: &Trace, on: bool) -> Result<(), Fail
         knows(element, id, trace)?;
         if !element.is("primitive") {
             return Err(Failure::usage(format!("{id} is a {}", element.tag()))
-                .cure("name a primitive: agents are its alone"));
+                .cure("specify a primitive: only primitives have agents"));
         }
         let lent = lent(root, element);
         object::with_resource(root, id, &mut |element| {
@@ -49,14 +49,15 @@ pub(crate) fn run(shell: &mut Shell, trace: &Trace, on: bool) -> Result<(), Fail
         let what = trace.op.as_deref().unwrap_or("operation");
         return Err(
             Failure::new(CrmExit::NO_SUCH, format!("{id}: no {what} is traced"))
-                .cure("crm configure show shows what is: op ... trace_ra=1"),
+                .cure("crm configure show marks traced operations: op ... trace_ra=1"),
         );
     }
     if on {
         let folder = trace.folder.as_deref();
         let folder = folder.unwrap_or("/var/lib/heartbeat/trace_ra");
         shell.say(&format!(
-            "{id}: its agent writes traces, if it can, below {folder}; crm resource untrace {id} ends it"
+            "{id}: if its agent supports tracing, traces are written under {folder}; stop with \
+             crm resource untrace {id}"
         ))?;
     }
     Ok(())
@@ -84,7 +85,7 @@ fn knows(element: &Element, id: &str, trace: &Trace) -> Result<(), Failure> {
     }
     Err(
         Failure::usage(format!("{id} has no operation {name:?}")).cure(format!(
-            "its agent is called for {}, and for what is configured",
+            "valid operations are {}, and any that are configured",
             CALLED.join(", ")
         )),
     )

@@ -43,7 +43,7 @@ pub(crate) fn run(shell: &mut Shell, undo: &Undo) -> Result<(), Failure> {
             continue;
         }
         if !undo.how.json {
-            shell.say(&format!("Takes back change {}", told(change)))?;
+            shell.say(&format!("Reverts change {}", told(change)))?;
         }
         let reason = shell.comment.as_ref().map(|why| format!(": {why}"));
         let comment = format!(
@@ -57,11 +57,8 @@ pub(crate) fn run(shell: &mut Shell, undo: &Undo) -> Result<(), Failure> {
 }
 
 fn nothing() -> Failure {
-    Failure::new(
-        CrmExit::NO_SUCH,
-        "there is no change that can be taken back",
-    )
-    .cure("crm cib log lists all changes; crm cib rollback NUMBER returns to any of them")
+    Failure::new(CrmExit::NO_SUCH, "there is no change to undo")
+        .cure("crm cib log lists all changes; crm cib rollback NUMBER returns to any of them")
 }
 
 /// Returns the preceding history entry.

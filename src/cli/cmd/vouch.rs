@@ -89,7 +89,7 @@ fn decide(shell: &mut Shell, node: &str, what: For, how: &Vouching) -> Result<De
     if how.dry_run {
         return Ok(Decision::Stop);
     }
-    if confirms || shell.ask(&format!("Is {node} off for certain?"))? {
+    if confirms || shell.ask(&format!("Is {node} definitely off?"))? {
         return Ok(Decision::Confirmed);
     }
     Err(Failure::new(CrmExit::ERROR, "nothing was done"))
@@ -111,12 +111,14 @@ fn told(
     let mut text = vouched(name) + "\n";
     if is_two_nodes(recovers) {
         text.push_str(&format!(
-            "You also vouch that {name} has not gone on alone since: what it wrote then is dropped.\n"
+            "You also confirm that {name} has not continued alone since: any changes it made are \
+             discarded.\n"
         ));
     }
     if what == For::Removal {
         text.push_str(&format!(
-            "To take {name} out of the cluster says the same, for it is lost and was not fenced.\n"
+            "Removing {name} from the cluster implies this confirmation, because it is lost and \
+             was not fenced.\n"
         ));
     }
     let shots = Shots::of(facts, at, &Fencing::of(status));
@@ -124,9 +126,9 @@ fn told(
         text.push_str(&format!("So far, {failures}\n"));
     }
     text.push_str(&match follows(cib, name, status) {
-        None => "What will be done can't be foreseen.\n".to_owned(),
-        Some(deeds) if deeds.is_empty() => "Nothing is started or moved by it.\n".to_owned(),
-        Some(deeds) => format!("What will be done:\n  {}\n", deeds.join("\n  ")),
+        None => "The effect can't be previewed.\n".to_owned(),
+        Some(deeds) if deeds.is_empty() => "No resources will be started or moved.\n".to_owned(),
+        Some(deeds) => format!("Planned actions:\n  {}\n", deeds.join("\n  ")),
     });
     Ok(text)
 }
@@ -176,18 +178,15 @@ mod tests {
             told(&cib, &facts, at, None, what)
         };
         let vouched = told("b", For::Recovery).expect("it is lost");
-        assert!(vouched.contains("You vouch that b is off"), "{vouched}");
+        assert!(vouched.contains("You confirm that b is off"), "{vouched}");
         assert!(vouched.contains("vip"), "{vouched}");
         assert!(
             vouched.contains("(a)") || vouched.contains("-> a"),
             "{vouched}"
         );
-        assert!(!vouched.contains("out of the cluster"), "{vouched}");
+        assert!(!vouched.contains("from the cluster"), "{vouched}");
         let removed = told("b", For::Removal).expect("it is lost");
-        assert!(
-            removed.contains("To take b out of the cluster"),
-            "{removed}"
-        );
+        assert!(removed.contains("Removing b from the cluster"), "{removed}");
         for (name, why) in [("a", "is up"), ("c", "is known to be off")] {
             let known = told(name, For::Removal).expect_err("nothing hangs on it");
             assert!(known.contains(why), "{known}");

@@ -194,10 +194,10 @@ fn explains_offline_node() {
     assert_eq!(
         lines,
         [
-            "h2 is offline: it is away, and not expected. It runs nothing.",
-            "h2 is offline: its lease has run out, so it has stopped what it ran by itself (proof: lease). It runs nothing.",
-            "h2 is offline: its loss is proven by fence. It runs nothing.",
-            "h2 is offline: its lease has run out, so it has stopped what it ran by itself (proof: lease). It runs nothing.",
+            "h2 is offline: it is not expected to be up. It runs no resources.",
+            "h2 is offline: its run lease has expired, so it has stopped its resources (proof: lease). It runs no resources.",
+            "h2 is offline: its loss is proven by fence. It runs no resources.",
+            "h2 is offline: its run lease has expired, so it has stopped its resources (proof: lease). It runs no resources.",
         ]
     );
 }
@@ -228,7 +228,7 @@ fn explains_that_nothing_starts_without_fence_device() {
     let text = cluster.text().replace(r#"class="stonith" type="x""#, agent);
     let said = session_on(&text, &["explain db"]);
     assert!(
-        said.contains("db does not run, and the cluster leaves everything alone: fencing is on, but there is no fence device (`crm configure primitive"),
+        said.contains("db does not run, and the cluster takes no action at all: fencing is on, but there is no fence device (`crm configure primitive"),
         "{said}"
     );
 }
@@ -317,11 +317,11 @@ fn reports_root_cause_rather_than_direct_dependency() {
     let said = cluster.says(&["explain web"]);
     assert_eq!(
         first(&said),
-        "web runs on h1, and will be stopped: db is told to be stopped (target-role=Stopped). \
-         `crm resource start db` ends that."
+        "web runs on h1, and will be stopped: db is disabled (target-role=Stopped). \
+         `crm resource start db` resolves this."
     );
     assert!(
-        said.contains("By way of app (web-with-app), then db (app-with-db)."),
+        said.contains("Dependency chain: app (web-with-app), then db (app-with-db)."),
         "{said}"
     );
 }
@@ -370,7 +370,7 @@ fn suggests_fixes_for_tickets_maintenance_and_health() {
     ends(
         &ticket,
         "ticket t is not granted (db-needs-t)",
-        "`crm -F site ticket grant t` ends that, but only if",
+        "`crm -F site ticket grant t` resolves this, but only if",
     );
     let maintenance = Cluster {
         options: r#"<nvpair id="o-m" name="maintenance-mode" value="true"/>"#,
@@ -380,8 +380,8 @@ fn suggests_fixes_for_tickets_maintenance_and_health() {
     };
     ends(
         &maintenance,
-        "the cluster leaves it alone: the cluster is in maintenance",
-        "`crm configure property maintenance-mode=false` ends that",
+        "the cluster takes no action on it: the cluster is in maintenance",
+        "`crm configure property maintenance-mode=false` resolves this",
     );
     let red = r##"<instance_attributes id="h3-i"><nvpair id="h3-h" name="#health-disk" value="red"/></instance_attributes>"##;
     let health = Cluster {
@@ -393,8 +393,8 @@ fn suggests_fixes_for_tickets_maintenance_and_health() {
     };
     ends(
         &health,
-        "h3: health of the node",
-        "`crm node attribute h3 delete '#health-disk'` ends that",
+        "h3: node health",
+        "`crm node attribute h3 delete '#health-disk'` resolves this",
     );
 }
 
@@ -412,7 +412,7 @@ fn reports_required_and_remaining_capacity() {
     };
     let said = cluster.says(&["explain db"]);
     assert!(
-        first(&said).contains("h3: 8 memory is needed, and 6 is left there"),
+        first(&said).contains("h3: requires 8 memory, but only 6 is available"),
         "{said}"
     );
 }
@@ -432,15 +432,15 @@ fn reports_failure_expiry_and_date_rules() {
     };
     let said = cluster(&expires).says(&["explain db"]);
     assert!(
-        said.contains("db may be tried on h1 again at 2023-11-14 22:21:41Z (failure-timeout=10m)."),
+        said.contains("db can be retried on h1 at 2023-11-14 22:21:41Z (failure-timeout=10m)."),
         "{said}"
     );
     assert!(
-        said.contains("Location nights begins to count at 2023-11-14 23:00:01Z (d)."),
+        said.contains("Location nights takes effect at 2023-11-14 23:00:01Z (d)."),
         "{said}"
     );
     let said = cluster(DB).says(&["explain db"]);
-    assert!(said.contains("not tried on h1 again by itself"), "{said}");
+    assert!(said.contains("not retried on h1 automatically"), "{said}");
 }
 
 #[test]
@@ -454,7 +454,7 @@ fn clone_is_explained_in_one_answer() {
     let said = cluster.says(&["explain s-clone"]);
     assert_eq!(first(&said), "s-clone runs on h1 and h2, and stays there.");
     assert!(
-        said.contains("Not on h3: it is in standby (`crm node online h3` ends that)."),
+        said.contains("Not on h3: it is in standby (`crm node online h3` resolves this)."),
         "{said}"
     );
     assert!(said.lines().count() < 8, "{said}");
@@ -491,8 +491,8 @@ fn suggests_fixes_for_masked_causes() {
     let said = cluster.says(&["explain web"]);
     assert_eq!(
         first(&said),
-        "web does not run: it is told to be stopped (target-role=Stopped). \
-         `crm resource start web`, then `crm resource start db` end that."
+        "web does not run: it is disabled (target-role=Stopped). \
+         `crm resource start web`, then `crm resource start db` resolve this."
     );
 }
 
@@ -520,7 +520,7 @@ fn instance_stop_is_explained_by_its_own_node() {
     let said = cluster.says(&["explain s-clone"]);
     assert!(
         first(&said).ends_with(
-            "runs on h3, and will be stopped: h3 is in standby. `crm node online h3` ends that."
+            "runs on h3, and will be stopped: h3 is in standby. `crm node online h3` resolves this."
         ),
         "{said}"
     );
@@ -544,7 +544,8 @@ fn suggests_raising_capacity() {
         "explain db",
     ]);
     assert!(
-        first(&said).contains("memory 8` ends that, but only if the node has that much."),
+        first(&said)
+            .contains("memory 8` resolves this, but only if the node really has that capacity."),
         "{said}"
     );
     assert!(
@@ -565,7 +566,7 @@ fn partial_fix_reports_remaining_obstacle() {
     let said = cluster.says(&["explain db"]);
     assert!(
         first(&said).starts_with(
-            "db does not run: it is told to be stopped (target-role=Stopped). `crm resource start db` ends that. \
+            "db does not run: it is disabled (target-role=Stopped). `crm resource start db` resolves this. \
              Then db does not run, and can't be started on h"
         ),
         "{said}"
@@ -583,7 +584,7 @@ fn names_nodes_that_must_return_when_no_command_helps() {
     let said = cluster.says(&["explain db"]);
     assert!(
         first(&said).ends_with(
-            "That ends when enough of these are back (`systemctl start systole` there): h3."
+            "This is resolved when enough of these nodes rejoin (run `systemctl start systole` there): h3."
         ),
         "{said}"
     );
@@ -599,12 +600,12 @@ fn failure_without_fail_count_is_cleaned_up_in_file() {
     };
     let said = cluster.says(&["explain db", "resource cleanup db", "explain db"]);
     assert!(
-        first(&said).ends_with("`crm resource cleanup db` ends that."),
+        first(&said).ends_with("`crm resource cleanup db` resolves this."),
         "{said}"
     );
     let then = said.lines().last().unwrap_or_default();
     assert!(
-        !said.contains("refresh") && !then.contains("nothing is done"),
+        !said.contains("refresh") && !then.contains("blocked from acting"),
         "{said}"
     );
 }
@@ -640,9 +641,8 @@ fn suggests_stickiness_when_healthy_resource_moves() {
     let said = cluster.says(&["explain db", "explain web"]);
     let moved = said.lines().find(|line| line.contains("will be moved"));
     assert!(
-        moved.is_some_and(
-            |line| line.ends_with("nothing holds it where it is (resource-stickiness=0).")
-        ),
+        moved.is_some_and(|line| line
+            .ends_with("it has no preference for its current node (resource-stickiness=0).")),
         "{said}"
     );
     assert!(said.contains("set resource-stickiness 1   #"), "{said}");
@@ -662,7 +662,7 @@ fn status_and_transition_use_same_sentences() {
         .next()
         .expect("it has a beginning");
     assert!(
-        said.contains(&format!("  * {sentence}; look further: crm explain db\n")),
+        said.contains(&format!("  * {sentence}; details: crm explain db\n")),
         "{said}"
     );
     let failed = Cluster {
@@ -687,5 +687,5 @@ fn transition_explanation_lists_warnings() {
         ..Cluster::default()
     };
     let said = cluster.says(&["explain --transition"]);
-    assert!(said.contains("\nWhat was wrong in it:\n  "), "{said}");
+    assert!(said.contains("\nWarnings:\n  "), "{said}");
 }

@@ -124,11 +124,14 @@ fn reports_likely_mistakes() {
     );
     let unknown = said(&["resource operations nothing", "history exclude"]);
     assert!(unknown.contains("no resource \"nothing\""), "{unknown}");
-    assert!(unknown.contains("nothing is left out"), "{unknown}");
+    assert!(unknown.contains("nothing is excluded"), "{unknown}");
     let names = said(&[
         "configure fencing_topology n1",
         "configure alert al /nothing/there",
     ]);
     assert!(names.contains("no fence device \"n1\""), "{names}");
-    assert!(names.contains("no program /nothing/there"), "{names}");
+    assert!(
+        names.contains("alert agent /nothing/there not found"),
+        "{names}"
+    );
 }

@@ -14,7 +14,7 @@ pub(super) fn play(s: &mut Session<'_>) {
                 .sh("host1", "ls /var/lib/pacemaker/cib/shadow.trial")
                 .code
                 == 0,
-            "there is no copy",
+            "there is no shadow CIB",
         )
     });
     s.step("cib list", prints(&["trial"]));

@@ -64,7 +64,7 @@ fn slow(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
             span::readable(waits),
             span::readable(pause)
         ),
-        why: "A server that hangs is out only after that time, not after delay_loop.",
+        why: "A hung server is removed only after that timeout, not after delay_loop.",
         command: format!("crm configure edit {id}      (in config: a shorter {word})"),
     })
 }
@@ -93,8 +93,9 @@ fn unfit(facts: &Facts, id: &str) -> Vec<Finding> {
             severity: Severity::Danger,
             kind: "answers-arp",
             object: id.to_owned(),
-            what: format!("{mac} answers for the address of {id}, which {name} has"),
-            why: "With lvs_method DR the real servers have the address, too, and must not say so: clients go past the director.",
+            what: format!("{mac} answers ARP requests for the address of {id}, which is active on {name}"),
+            why: "With lvs_method DR the real servers also hold the address and must not answer \
+                 ARP for it, or clients bypass the director.",
             command: "sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2      (on the real server with that MAC)".into(),
         }));
         for lack in picture.lacks {
@@ -111,8 +112,8 @@ fn unfit(facts: &Facts, id: &str) -> Vec<Finding> {
             severity: Severity::Danger,
             kind: "not-forwarded",
             object: id.to_owned(),
-            what: format!("{id} gets nothing through {names}: {switch} is 0 there"),
-            why: "With lvs_method NAT the kernel passes packets on, which it does only when it is told to.",
+            what: format!("{id} cannot forward packets on {names}: {switch} is 0"),
+            why: "lvs_method NAT requires IP forwarding to be enabled in the kernel.",
             command: format!(
                 "echo {switch}=1 > /etc/sysctl.d/50-{id}.conf; sysctl --system      (on {names})"
             ),
@@ -122,8 +123,8 @@ fn unfit(facts: &Facts, id: &str) -> Vec<Finding> {
         severity: Severity::Note,
         kind: "plane",
         object: id.to_owned(),
-        what: format!("{id} on {}, by {lack}", names.join(", ")),
-        why: "Connections are spread in another way than its configuration says.",
+        what: format!("{id} on {}, using {lack}", names.join(", ")),
+        why: "Connections are not balanced as configured.",
         command: format!("crm configure edit {id}"),
     }));
     found
@@ -149,7 +150,8 @@ fn speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
             "{id} drops the adverts of {}: {}",
             refused.from, refused.why
         );
-        let why = "Both may take the addresses, since neither hears the other.";
+        let why =
+            "Both routers may claim the addresses, because neither accepts the other's adverts.";
         found.push(finding(
             Severity::Danger,
             "adverts-dropped",
@@ -171,7 +173,7 @@ fn speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
             Severity::Warning,
             "equal-priorities",
             format!("{id} and {from} have the same priority, {priority}"),
-            "Which of them is master after both began anew depends on their addresses.",
+            "After both restart, their IP addresses decide which becomes master.",
             format!("crm resource param {id} set priority {other}"),
         ));
     }
@@ -180,9 +182,15 @@ fn speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
         found.push(finding(
             Severity::Note,
             "no-outsiders",
-            format!("{id} has heard no other router for {}", ago(quiet_s)),
-            "A backup is silent, so that may be well. If nobody outside of the cluster shares the addresses any more, IPaddr2 promises more.",
-            "crm configure primitive ID ocf:systole:IPaddr2 params ip=ADDRESS      (in its place)".into(),
+            format!(
+                "{id} has received no advert from another router for {}",
+                ago(quiet_s)
+            ),
+            "Backup routers send no adverts, so this may be normal. If no external router shares \
+             the addresses any more, IPaddr2 gives stronger guarantees.",
+            "crm configure primitive ID ocf:systole:IPaddr2 params ip=ADDRESS      (as a \
+             replacement)"
+                .into(),
         ));
     }
     found

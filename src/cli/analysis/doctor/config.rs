@@ -51,8 +51,9 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
             severity: Severity::Warning,
             kind: "no-fencing",
             object: "stonith-enabled".into(),
-            what: "fencing is off".into(),
-            why: "A node that hangs is not proven dead: recovery waits for its lease, and shared data is not safe from it.",
+            what: "fencing is disabled".into(),
+            why: "A hung node cannot be proven dead: recovery waits for its run lease to expire, \
+                 and shared data is not protected.",
             command: "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true".into(),
         });
         found.extend(survivors(patient));
@@ -62,7 +63,7 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
             kind: "no-fence-device",
             object: "stonith-enabled".into(),
             what: "fencing is on, but there is no fence device".into(),
-            why: "Nothing is started at all, and nothing is recovered.",
+            why: "No resources are started or recovered.",
             command: "crm configure primitive fence1 stonith:AGENT params ...".into(),
         });
     } else if several && options.fencing_enabled {
@@ -77,7 +78,8 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
                 it.node,
                 it.text.trim_start_matches("nothing: ")
             ),
-            why: "When it fails, what it ran is not recovered until a person says that it is dead.",
+            why: "If it fails, its resources are not recovered until an operator confirms that it \
+                 is down.",
             command: format!(
                 "crm configure edit DEVICE      (params pcmk_host_list: add {})",
                 it.node
@@ -90,7 +92,8 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
             kind: "quorum-ignored",
             object: "no-quorum-policy".into(),
             what: "no-quorum-policy=ignore".into(),
-            why: "After a split both parts go on and run the same, as far as fencing does not stop one of them.",
+            why: "After a network partition both sides run the same resources, unless fencing \
+                 stops one side.",
             command: "crm configure property no-quorum-policy=stop".into(),
         });
     }
@@ -100,7 +103,8 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
             kind: "not-probed",
             object: "enable-startup-probes".into(),
             what: "enable-startup-probes=false".into(),
-            why: "What was started on a new node by somebody else is not looked for, and is started elsewhere a second time.",
+            why: "A resource started outside the cluster on a new node is not detected, and is \
+                 started a second time elsewhere.",
             command: "crm configure property enable-startup-probes=true".into(),
         });
     }
@@ -146,7 +150,7 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
                 kind: "node-out-of-use",
                 object: node.name.to_string(),
                 what: format!("{} is in {what}", node.name),
-                why: "It takes nothing over when another node fails.",
+                why: "It cannot take over resources when another node fails.",
                 command: format!("crm node {end} {}", node.name),
             });
         }
@@ -168,8 +172,9 @@ fn survivors(patient: &Patient<'_>) -> Vec<Finding> {
             severity: Severity::Danger,
             kind: "outlives-its-node",
             object: rsc.id.to_string(),
-            what: format!("{} can't be killed, and fencing is off", rsc.id),
-            why: "On a node that is cut off and can't stop it in time it goes on, while another node uses the same data.",
+            what: format!("{} can't be killed, and fencing is disabled", rsc.id),
+            why: "If an isolated node cannot stop it in time, it keeps running while another node \
+                 uses the same data.",
             command: "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true".into(),
         })
         .collect()
@@ -187,13 +192,13 @@ fn left_behind(patient: &Patient<'_>) -> Vec<Finding> {
             kind: "move-left-behind",
             object: it.id.clone(),
             what: format!(
-                "{} is {} {} by {}, for good",
+                "{} is {} {} by {}, permanently",
                 it.rsc,
-                if it.ban { "kept off" } else { "tied to" },
+                if it.ban { "banned from" } else { "pinned to" },
                 it.node.as_deref().unwrap_or("some nodes"),
                 it.id
             ),
-            why: "Made by a move or a ban: the resource does not fail over as its configuration says.",
+            why: "Left by a move or ban: the resource does not fail over as configured.",
             command: format!("crm resource clear {}", it.rsc),
         })
         .collect();
@@ -207,8 +212,8 @@ fn left_behind(patient: &Patient<'_>) -> Vec<Finding> {
                 severity: Severity::Note,
                 kind: "expired",
                 object: id.to_owned(),
-                what: format!("the time of the constraint {id} is over"),
-                why: "It does nothing any more and confuses whoever reads it.",
+                what: format!("the constraint {id} has expired"),
+                why: "It no longer has any effect and clutters the configuration.",
                 command: match ours {
                     Some(it) => format!("crm resource clear {}", it.rsc),
                     None => format!("crm configure delete {id}"),
@@ -250,7 +255,7 @@ fn misspelt(patient: &Patient<'_>) -> Vec<Finding> {
             severity: Severity::Warning,
             kind: "misspelt",
             what: format!("{}: {}", it.object, it.text),
-            why: "Nobody reads it: all is as if it were not there.",
+            why: "The cluster ignores this name.",
             command: format!("crm configure edit {}", it.object),
             object: it.object,
         })
@@ -280,7 +285,7 @@ fn monitors(patient: &Patient<'_>) -> Vec<Finding> {
             kind: "no-monitor",
             object: id.to_string(),
             what: format!("{id} has no monitor"),
-            why: "When it fails on a healthy node, nobody notices.",
+            why: "A failure on a healthy node is not detected.",
             command: format!(
                 "crm configure edit {id}      (add: op monitor interval=10s timeout=20s)"
             ),
@@ -304,8 +309,9 @@ fn failures(patient: &Patient<'_>) -> Vec<Finding> {
             severity: Severity::Note,
             kind: "failure-left",
             object: rsc.to_string(),
-            what: format!("a failure of {rsc} on {node} is still remembered"),
-            why: "It counts towards migration-threshold, and after a failed start the node is out for this resource.",
+            what: format!("a failure of {rsc} on {node} has not been cleaned up"),
+            why: "It counts towards migration-threshold, and a failed start bans the resource from \
+                 that node.",
             command,
         });
     }
@@ -356,7 +362,7 @@ fn failover(patient: &Patient<'_>) -> Vec<Finding> {
                 kind: "never-failed-over",
                 object: it.id.to_string(),
                 what: format!("{} is not known to have run anywhere but on {here}", it.id),
-                why: "Whether another node really can run it shows when it has to.",
+                why: "Failover to another node is untested.",
                 command: format!("crm drill --node {here}      (and then: --really)"),
             });
         }
@@ -391,7 +397,7 @@ fn single_failures(patient: &Patient<'_>) -> Vec<Finding> {
                 kind: "single-point",
                 object: node.clone(),
                 what: format!("without {node}, {} would be lost", lost.join(", ")),
-                why: "One machine is enough to lose a service.",
+                why: "Single point of failure.",
                 command: format!("crm drill --node {node}"),
             });
         }

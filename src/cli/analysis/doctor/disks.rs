@@ -35,9 +35,10 @@ fn unread_by(patient: &Patient<'_>, node: String) -> Option<Finding> {
         return why.map(|why| Finding {
             severity: Severity::Warning,
             kind: "disk-not-read",
-            what: format!("{node} does not obey its slot: {why}"),
+            what: format!("{node} does not monitor its SBD slot: {why}"),
             object: node,
-            why: "Its systole.toml names shared disks, so somebody counts on it that an order there ends it.",
+            why: "Its systole.toml lists shared disks, but a poison pill written there would not \
+                 fence it.",
             command: String::new(),
         });
     };
@@ -48,14 +49,15 @@ fn unread_by(patient: &Patient<'_>, node: String) -> Option<Finding> {
              [\"...\"] in its systole.toml)"
         ),
     };
-    let why =
-        why.unwrap_or_else(|| "its systole.toml names no disk, or it has not said so yet".into());
+    let why = why
+        .unwrap_or_else(|| "its systole.toml lists no disk, or it has not reported one yet".into());
     Some(Finding {
         severity: Severity::Danger,
         kind: "disk-not-read",
-        what: format!("{device} can't fence {node}, which does not obey its slot: {why}"),
+        what: format!("{device} can't fence {node}, which does not monitor its SBD slot: {why}"),
         object: node,
-        why: "An order on a disk that nobody reads ends nobody: it is refused, and what the node ran is not recovered.",
+        why: "A poison pill on an unmonitored disk has no effect: fencing is rejected, and the \
+             node's resources are not recovered.",
         command,
     })
 }
@@ -71,7 +73,8 @@ fn left_behind(report: &NodeReport) -> Option<Finding> {
         what: format!(
             "/etc/default/sbd or /etc/sysconfig/sbd on {node} names disks, and its systole.toml does not"
         ),
-        why: "Systole reads its slot itself, and only where systole.toml says so; a watchdog can't be shared with the daemon of sbd.",
+        why: "Systole monitors the slot itself, and only on disks listed in systole.toml; the \
+             watchdog can't be shared with the sbd daemon.",
         command: format!(
             "systemctl disable --now sbd      (on {node}; then in its systole.toml: {lines})"
         ),

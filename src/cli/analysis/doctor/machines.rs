@@ -45,14 +45,15 @@ fn names(heard: &[&NodeReport]) -> Vec<Finding> {
         missing.entry(names).or_default().push(&node.name);
     }
     let finding = |(names, nodes): (String, Vec<&str>)| {
-        let find = if nodes.len() == 1 { "finds" } else { "find" };
+        let find = if nodes.len() == 1 { "fails" } else { "fail" };
         let on = nodes.join(", ");
         Finding {
             severity: Severity::Note,
             kind: "name",
             object: on.clone(),
-            what: format!("{on} {find} no address for: {names}"),
-            why: "Agents and people that use names reach it from one node and not from another.",
+            what: format!("{on} {find} to resolve these host names: {names}"),
+            why: "Agents and users that rely on these names can connect from some nodes but not \
+                 from others.",
             command: format!("add {names} to /etc/hosts on {on}"),
         }
     };
@@ -73,18 +74,20 @@ fn votes(patient: &Patient<'_>) -> Vec<Finding> {
     let (severity, what, why) = match voters {
         1 if all > 1 => (
             Severity::Danger,
-            "only one node votes".to_owned(),
-            "When it fails, the others are no majority and stop.",
+            "the cluster has only one voter".to_owned(),
+            "If it fails, the other nodes lose quorum and stop.",
         ),
         2 => (
             Severity::Warning,
-            "two nodes vote".to_owned(),
-            "The loss of either leaves no majority: the other goes on only once it has fenced it.",
+            "the cluster has only two voters".to_owned(),
+            "Losing either one loses the majority: the survivor continues only after fencing its \
+             peer.",
         ),
         n if n > 2 && n % 2 == 0 => (
             Severity::Note,
-            format!("{n} nodes vote, an even number"),
-            "A split in the middle leaves no majority anywhere, and no more losses are survived than with one vote less.",
+            format!("the cluster has an even number of voters ({n})"),
+            "An even split leaves neither side with quorum, and the cluster tolerates no more \
+             failures than with one voter fewer.",
         ),
         _ => return Vec::new(),
     };
@@ -114,8 +117,8 @@ fn paths(patient: &Patient<'_>) -> Vec<Finding> {
                 severity: Severity::Danger,
                 kind: "not-reached",
                 object: name.to_string(),
-                what: format!("{name} is not reached at any of its addresses"),
-                why: "It is down, or the network between is.",
+                what: format!("{name} is unreachable at all of its addresses"),
+                why: "The node or the network is down.",
                 command: "crm cluster status".into(),
             });
         } else if member.addresses.len() == 1 {
@@ -130,7 +133,7 @@ fn paths(patient: &Patient<'_>) -> Vec<Finding> {
             kind: "one-path",
             object: "network".into(),
             what: format!("only one address is known for: {all}"),
-            why: "One cable or switch is enough to take a node for lost.",
+            why: "No redundant cluster link: one failed cable or switch makes a node appear lost.",
             command: format!(
                 "crm cluster set-address {} {} OTHER-ADDRESS",
                 single[0], addresses[0]
@@ -164,9 +167,8 @@ fn lost_paths(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
                 path.remote,
                 span::readable(path.for_ms)
             ),
-            why: "It reaches it another way; when that fails too, a node is taken for lost.",
-            command: "look after the network between them; `crm cluster status` shows all paths"
-                .into(),
+            why: "Another path still works; if that fails too, a node is considered lost.",
+            command: "check the network between them; `crm cluster status` shows all paths".into(),
         });
     }
     found
@@ -188,7 +190,7 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
             Severity::Danger,
             "silent",
             format!("{name} does not answer: {why}"),
-            "Nothing can be said about it.",
+            "The node could not be checked.",
             "crm cluster status".into(),
         )];
     }
@@ -208,7 +210,8 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
             severity,
             "clock",
             format!("the clock of {name} is {how}{way}: {by}"),
-            "Rules with dates, lifetimes, failure-timeout and changes on trial end at another time when another node leads.",
+            "Date rules, lifetimes, failure-timeout and unconfirmed changes expire at a different \
+             time when the leader changes.",
             "timedatectl set-ntp true      (on that node)".into(),
         ));
     }
@@ -217,7 +220,7 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
             Severity::Danger,
             "no-guard",
             format!("no guard watches the daemon of {name}"),
-            "What it runs would not be stopped if its daemon hangs, so nothing is started there.",
+            "Its resources would not be stopped if the daemon hangs, so none are started there.",
             "systemctl restart systole      (on that node)".into(),
         ));
     }
@@ -226,8 +229,9 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
         found.push(finding(
             Severity::Danger,
             "disk",
-            format!("the disk of {name} hangs: a write has not ended for {busy}"),
-            "It confirms nothing that has to be written; if it leads, it falls silent, and another node takes over.",
+            format!("the disk of {name} hangs: a write has been pending for {busy}"),
+            "The node cannot acknowledge writes; if it is the leader, it stops sending heartbeats \
+             and another node takes over.",
             "dmesg | tail -50      (on that node)".into(),
         ));
     }
@@ -236,7 +240,8 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
             Severity::Danger,
             "disk-full",
             format!("{name} has {free} MiB left on the disk of its data directory"),
-            "When its log does not fit any more its daemon ends, and what runs there is lost.",
+            "When the disk is too full for the Raft log, the daemon exits and the node's \
+             resources are lost.",
             "df -h /var/lib/systole      (on that node)".into(),
         ));
     }
@@ -245,10 +250,10 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
             Severity::Danger,
             "in-vain",
             format!(
-                "{name} does again and again, and nothing comes of it: {}",
+                "actions on {name} are repeating without effect: {}",
                 node.in_vain.join(", ")
             ),
-            "An agent says what is not so, or what is recorded of the resource is broken.",
+            "An agent reports an incorrect state, or the resource's history is corrupt.",
             "crm resource refresh RESOURCE".into(),
         ));
     }
@@ -265,10 +270,10 @@ fn alone(patient: &Patient<'_>, node: &NodeReport) -> Vec<Finding> {
             },
             "certificate",
             format!(
-                "the certificate of {name} ends at {}",
+                "the certificate of {name} expires at {}",
                 DateTime::from_epoch(end)
             ),
-            "After that no other node talks to it.",
+            "After that, the other nodes reject its connections.",
             match over {
                 true => format!("crm cluster remove {name}, and join again with a new token"),
                 false => format!("crm cluster rotate-certificate {name}"),
@@ -297,9 +302,9 @@ fn agents(heard: &[&NodeReport]) -> Vec<Finding> {
                 object: agent.to_owned(),
                 what: format!("{agent} is not installed on {}", without.join(", ")),
                 why: if nowhere {
-                    "What needs it can't run at all."
+                    "Resources that use it cannot run anywhere."
                 } else {
-                    "What needs it fails there when it has to move."
+                    "Resources that use it cannot fail over there."
                 },
                 command: format!("install it on {}", without.join(", ")),
             });
@@ -314,8 +319,8 @@ fn agents(heard: &[&NodeReport]) -> Vec<Finding> {
                 severity: Severity::Warning,
                 kind: "agent-differs",
                 object: agent.to_owned(),
-                what: format!("{agent} is not the same everywhere: {}", differ.join(" / ")),
-                why: "It behaves on one node as it was never tried on the other.",
+                what: format!("{agent} differs between nodes: {}", differ.join(" / ")),
+                why: "It may behave differently after a failover.",
                 command: "install the same version on all nodes".into(),
             });
         }
@@ -337,9 +342,15 @@ fn diverged(heard: &[&NodeReport]) -> Option<Finding> {
         severity: Severity::Danger,
         kind: "cib-differs",
         object: "cib".into(),
-        what: format!("not all nodes have the same CIB after the same writes: {}", groups.join(" / ")),
-        why: "Whoever leads next decides by another configuration, or takes for stopped what runs.",
-        command: "crm node delete NODE      (of the fewer ones; then empty its data directory and join again)".into(),
+        what: format!(
+            "not all nodes have the same CIB after the same writes: {}",
+            groups.join(" / ")
+        ),
+        why: "The next leader may use a different configuration, or treat running resources as \
+             stopped.",
+        command: "crm node delete NODE      (for each node in the minority; then empty its data \
+             directory and join again)"
+            .into(),
     })
 }
 
@@ -367,8 +378,12 @@ fn different(heard: &[&NodeReport]) -> Vec<Finding> {
             severity: Severity::Warning,
             kind: "mtu",
             object: "network".into(),
-            what: format!("the interfaces of the cluster have different MTUs: {}", all.join("; ")),
-            why: "Small packets pass and large ones vanish: leases hold while snapshots never arrive.",
+            what: format!(
+                "the interfaces of the cluster have different MTUs: {}",
+                all.join("; ")
+            ),
+            why: "Small packets pass and large ones are dropped: leases are renewed, but snapshots \
+                 never arrive.",
             command: "ip link set dev INTERFACE mtu MTU      (the same on all nodes)".into(),
         });
     }
@@ -382,7 +397,7 @@ fn different(heard: &[&NodeReport]) -> Vec<Finding> {
             kind: "versions",
             object: "systole".into(),
             what: format!("the nodes run different versions: {}", all.join("; ")),
-            why: "That is meant for the time of an upgrade.",
+            why: "Mixed versions are intended only during an upgrade.",
             command: "finish the upgrade, one node at a time".into(),
         });
     }

@@ -68,7 +68,8 @@ fn servers(facts: &Facts, id: &str, here: &[NodeIdx]) -> Vec<String> {
     told.extend(off.into_iter().map(|(switch, names)| {
         let names = words::listed(&names);
         format!(
-            "Nothing gets to the servers through {names}: `sysctl -w {switch}=1` there lets it."
+            "Traffic cannot reach the real servers through {names}: run `sysctl -w {switch}=1` \
+             there."
         )
     }));
     told
@@ -91,7 +92,7 @@ fn speaker(facts: &Facts, rsc: RscIdx, story: &Story) -> Vec<String> {
     }
     if let Some(refused) = &story.refused {
         let cure = refused.cure.as_ref();
-        let cure = cure.map(|cure| format!(" {} heals it.", set(cure)));
+        let cure = cure.map(|cure| format!(" {} fixes this.", set(cure)));
         let (from, why) = (refused.from, &refused.why);
         told.push(format!(
             "Adverts of {from} are dropped: {why}.{}",
@@ -110,12 +111,12 @@ fn obeyed(facts: &Facts, rsc: RscIdx, ours: u8, theirs: u8) -> (String, Option<(
     let cure = |name: &str, value: String| Some((name.to_owned(), value));
     if theirs >= ours {
         let why = match theirs == ours {
-            true => format!("both have the priority {ours}, and who is master stays it"),
+            true => format!("both have priority {ours}, so the current master is not preempted"),
             false => format!("its priority {theirs} is greater than ours, {ours}"),
         };
         if !preempts {
             return (
-                format!("{why}; with preempt=false a greater one would not change it"),
+                format!("{why}; with preempt=false a higher priority would not change this"),
                 None,
             );
         }
@@ -126,13 +127,14 @@ fn obeyed(facts: &Facts, rsc: RscIdx, ours: u8, theirs: u8) -> (String, Option<(
         };
     }
     if !preempts {
-        let why = "preempt=false leaves a master alone whose priority is less than ours".to_owned();
+        let why =
+            "preempt=false prevents taking over from a master with a lower priority".to_owned();
         return (why, cure("preempt", "true".to_owned()));
     }
     match params.get("preempt_delay").unwrap_or("0") {
-        "0" | "" => ("we take over in a moment".to_owned(), None),
+        "0" | "" => ("takeover is imminent".to_owned(), None),
         delay => (
-            format!("preempt_delay={delay} has us wait before we take over"),
+            format!("takeover is delayed by preempt_delay={delay}"),
             cure("preempt_delay", "0".to_owned()),
         ),
     }
@@ -172,7 +174,7 @@ fn held(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
                 false => continue,
             };
             let name = words::name(outcome, node);
-            let line = format!("{constraint} ({rule}) counts {score} on {name}: {state}.");
+            let line = format!("{constraint} ({rule}) adds {score} on {name}: {state}.");
             if !told.contains(&line) {
                 told.push(line);
             }
@@ -258,7 +260,7 @@ mod tests {
         let vip = say(&asked, "vip");
         assert!(
             vip.starts_with(
-                "sees (lb-lb eq 0) counts -1000 on n2: lb has no quorum: 10.0.0.1:80 down for "
+                "sees (lb-lb eq 0) adds -1000 on n2: lb has no quorum: 10.0.0.1:80 down for "
             ),
             "{vip}"
         );
@@ -270,11 +272,11 @@ mod tests {
         let drawn = Cib::new(parse(&text, &Limits::CIB).expect("well-formed"));
         let drawn = say(&Asked::of(drawn, Some(true), false), "vip");
         assert!(
-            drawn.contains("sees (lb-lb eq 1) counts 1000 on n1: lb has 0 of 0"),
+            drawn.contains("sees (lb-lb eq 1) adds 1000 on n1: lb has 0 of 0"),
             "{drawn}"
         );
         assert!(
-            drawn.contains("counts nothing on n2: lb has no quorum"),
+            drawn.contains("adds nothing on n2: lb has no quorum"),
             "{drawn}"
         );
         let lb = say(&asked, "all");
@@ -311,7 +313,7 @@ mod tests {
             "{refused}"
         );
         assert!(
-            refused.contains("`crm resource param gw set advert_int 2` heals it."),
+            refused.contains("`crm resource param gw set advert_int 2` fixes this."),
             "{refused}"
         );
     }

@@ -56,13 +56,13 @@ impl Change {
     /// Formats the suggestion as the closing sentence of an explanation.
     pub(super) fn told(&self) -> String {
         let ends = match self.commands.len() {
-            1 => "ends",
-            _ => "end",
+            1 => "resolves",
+            _ => "resolve",
         };
         let only_if = self.only_if.map(|only_if| format!(", but {only_if}"));
         let then = self.then.as_ref().map(|then| format!(" Then {then}"));
         let (only_if, then) = (only_if.unwrap_or_default(), then.unwrap_or_default());
-        format!("{} {ends} that{only_if}.{then}", self.quoted())
+        format!("{} {ends} this{only_if}.{then}", self.quoted())
     }
 
     /// Formats the commands for pasting into a shell.
@@ -88,8 +88,11 @@ impl Access for Copy {
     }
 
     fn ask(&mut self, _: AdminRequest) -> Result<AdminAnswer, Failure> {
-        let failure = Failure::new(CrmExit::DISCONNECTED, "a copy of a CIB can't do this");
-        Err(failure.cure("ask the running cluster"))
+        let failure = Failure::new(
+            CrmExit::DISCONNECTED,
+            "this is not supported on a copy of the CIB",
+        );
+        Err(failure.cure("use the running cluster"))
     }
 
     fn live(&self) -> bool {
@@ -456,14 +459,14 @@ fn named(outcome: &Outcome, rsc: RscIdx, goal: &Goal, commands: Vec<Deed>, why: 
     let mut effect = match goal {
         Goal::On(node) => format!("{id} would run on {node}"),
         Goal::Anywhere => format!("{id} would run"),
-        Goal::Managed => format!("the cluster would take care of {id}"),
+        Goal::Managed => format!("the cluster would manage {id}"),
         Goal::Promoted => format!("{} would be promoted", target(outcome, rsc)),
-        Goal::Done => format!("what is planned for {id} could be done"),
+        Goal::Done => format!("the planned actions for {id} could run"),
     };
     let only_if = commands.iter().find_map(Deed::only_if).or_else(|| {
         // Without the agent, the resource would fail again.
         (why.contains(words::NOT_INSTALLED) && commands.iter().any(Deed::forgets))
-            .then_some("only after it was installed")
+            .then_some("only after the missing software is installed")
     });
     if let Some(only_if) = only_if {
         effect.push_str(&format!("; {only_if}"));

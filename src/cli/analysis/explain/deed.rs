@@ -123,9 +123,9 @@ impl Deed {
     /// Returns a precondition that the operator must verify because the cluster cannot.
     pub(super) fn only_if(&self) -> Option<&'static str> {
         match self {
-            Deed::Grant(_) => Some("only if no other site has it"),
-            Deed::Capacity { .. } => Some("only if the node has that much"),
-            Deed::Promote { .. } => Some("only if its data is the newest there"),
+            Deed::Grant(_) => Some("only if no other site holds the ticket"),
+            Deed::Capacity { .. } => Some("only if the node really has that capacity"),
+            Deed::Promote { .. } => Some("only if that node has the newest data"),
             _ => None,
         }
     }

@@ -177,8 +177,10 @@ pub(super) fn told(outcome: &Outcome, subject: &str, members: &[RscIdx], many: b
     let (them, are) = (verb("it", "them"), verb("is", "are"));
     match fate.care {
         Care::Managed => {}
-        Care::LeftAlone => return out + &format!(", and the cluster leaves {them} alone"),
-        Care::Blocked => return out + &format!(", and nothing is done about {them}"),
+        Care::LeftAlone => return out + &format!(", and the cluster takes no action on {them}"),
+        Care::Blocked => {
+            return out + &format!(", and the cluster is blocked from acting on {them}");
+        }
     }
     let mut targets: Vec<String> = Vec::new();
     for member in members {
@@ -206,28 +208,28 @@ pub(super) fn told(outcome: &Outcome, subject: &str, members: &[RscIdx], many: b
             format!(", and will be started and promoted on {to}")
         }
         (Does::Move | Does::Recover, false) if lost.is_some() && fate.from != fate.to => format!(
-            " as far as anybody knows, and will be started on {to} as soon as {} is proven to be off",
+            " (last known state), and will be started on {to} as soon as {} is proven to be off",
             lost.unwrap_or_default()
         ),
         (Does::Move, false) if own.len() > 1 => {
-            format!(", and will be stopped on all of them and started on {to} alone")
+            format!(", and will be stopped on all of them and started only on {to}")
         }
         (Does::Move, false) => format!(", and will be moved to {to}"),
-        (Does::Migrate, _) => format!(", and will be moved to {to} without a stop"),
+        (Does::Migrate, _) => format!(", and will be live-migrated to {to}"),
         (Does::Stop, false) if lost.is_some() => format!(
-            " as far as anybody knows, and will be stopped by the fencing of {}",
+            " (last known state), and will be stopped by fencing {}",
             lost.unwrap_or_default()
         ),
         (Does::Stop, false) => ", and will be stopped".to_owned(),
         (Does::Recover | Does::Restart, false) if own.len() > 1 => {
-            format!(", and will be stopped on all of them and started on {to} alone")
+            format!(", and will be stopped on all of them and started only on {to}")
         }
         (Does::Recover, false) if fate.from == fate.to => {
             ", but failed, and will be restarted there".to_owned()
         }
         (Does::Recover, false) => format!(", but failed, and will be started on {to} instead"),
         (Does::Restart, false) => format!(", and will be restarted{role} there"),
-        (Does::Reload, _) => ", and will take over changed parameters without a restart".to_owned(),
+        (Does::Reload, _) => ", and will reload changed parameters without a restart".to_owned(),
         (Does::Promote, false) => format!(", and will be promoted{}", at(to.as_str(), &names)),
         (Does::Demote, false) => ", and will be demoted".to_owned(),
         (Does::Repromote, false) => ", and will be demoted and promoted again".to_owned(),
@@ -239,7 +241,7 @@ pub(super) fn told(outcome: &Outcome, subject: &str, members: &[RscIdx], many: b
                 Does::Demote => "demoted".to_owned(),
                 _ => "restarted".to_owned(),
             };
-            format!(", and {are} to be {what}, but can't be")
+            format!(", and {are} due to be {what}, but that is blocked")
         }
     };
     out.push_str(&next);

@@ -75,10 +75,17 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
     let mut said = Vec::new();
     let state = if it.unclean {
         said.push(format!(
-            "{name} is unclean: nobody knows what it does, so it must be fenced before anything it ran may run elsewhere."
+            "{name} is unclean: its state is unknown, so it must be fenced before its resources \
+             can be recovered."
         ));
         if !facts.options.fencing_enabled {
-            said.push("Fencing is off (fencing-enabled=false), so only a person can tell: `crm node clearstate ".to_owned() + name + "` when it is seen to be off.");
+            said.push(
+                "Fencing is disabled (fencing-enabled=false), so an operator must confirm: run \
+                 `crm node clearstate "
+                    .to_owned()
+                    + name
+                    + "` after verifying that it is off.",
+            );
         } else if !facts.can_fence(Some(node)) {
             said.push(if facts.quorate {
                 "It can't be fenced: there is no fence device; `crm configure primitive ID stonith:AGENT ...` adds one.".to_owned()
@@ -94,27 +101,34 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
         "offline"
     } else if it.pending {
         said.push(format!(
-            "{name} is joining: it runs nothing before that is done."
+            "{name} is joining: it cannot run resources until the join completes."
         ));
         "pending"
     } else if it.shutdown {
         said.push(format!(
-            "{name} is told to shut down: it runs nothing new, and what it runs leaves."
+            "{name} is shutting down: no resources are started on it, and active ones are moved \
+             away."
         ));
         "shutdown"
     } else if it.standby_on_fail {
         said.push(format!(
-            "{name} is in standby because of a failure: it runs nothing."
+            "{name} is in standby because of a failure: it cannot run resources."
         ));
         "standby"
     } else if it.standby {
-        said.push(format!("{name} is in standby (node attribute standby): it runs nothing. `crm node online {name}` ends that."));
+        said.push(format!(
+            "{name} is in standby (node attribute standby): it cannot run resources. `crm node \
+             online {name}` resolves this."
+        ));
         "standby"
     } else if it.maintenance
         && !text::is_true(it.attributes.get("maintenance"))
         && !facts.options.maintenance_mode
     {
-        said.push(format!("{name} is in maintenance, because the connection to it is not managed: what it runs is left alone."));
+        said.push(format!(
+            "{name} is in maintenance because its connection is unmanaged: its resources are not \
+             managed."
+        ));
         "maintenance"
     } else if it.maintenance {
         let why = if facts.options.table.get("maintenance-mode") == Some("true") {
@@ -122,7 +136,10 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
         } else {
             "node attribute maintenance"
         };
-        said.push(format!("{name} is in maintenance ({why}): what it runs is left alone. `crm node ready {name}` ends that for a node."));
+        said.push(format!(
+            "{name} is in maintenance ({why}): its resources are not managed. `crm node ready \
+             {name}` ends node-level maintenance."
+        ));
         "maintenance"
     } else {
         said.push(format!("{name} is online."));
@@ -130,7 +147,7 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
     };
     let here = facts.handled.iter().filter(|(_, on, _)| *on == node);
     for (.., how) in here {
-        said.push(format!("It had a failure: {}.", words::cause(outcome, how)));
+        said.push(format!("Recorded failure: {}.", words::cause(outcome, how)));
     }
     if it.health != crate::terms::Score::ZERO {
         let attributes: Vec<String> = it
@@ -139,13 +156,13 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
             .map(|(name, value)| format!("{name}={value}"))
             .collect();
         said.push(format!(
-            "Its health counts {} (node-health-strategy={}, {}).",
+            "Its health score is {} (node-health-strategy={}, {}).",
             it.health,
             facts.options.health_strategy.name(),
             attributes.join(", ")
         ));
         for deed in candidates::healthy(asked, node) {
-            said.push(format!("`crm {deed}` ends that."));
+            said.push(format!("`crm {deed}` resolves this."));
         }
     }
     let running: Vec<&str> = it
@@ -154,7 +171,7 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
         .map(|rsc| words::id(outcome, *rsc))
         .collect();
     said.push(match running.as_slice() {
-        [] => "It runs nothing.".to_owned(),
+        [] => "It runs no resources.".to_owned(),
         names => format!("It runs {}.", words::listed(names)),
     });
     (said, state)
@@ -167,20 +184,21 @@ fn whereabouts(asked: &Asked, node: NodeIdx) -> String {
     let states = asked.cib.status().into_iter().flat_map(Element::children);
     let mut states = states.filter(|state| state.is("node_state"));
     let Some(state) = states.find(|state| state.id() == Some(id)) else {
-        return "it was never seen".to_owned();
+        return "it has never joined".to_owned();
     };
     let given = |name: &str| state.get(name);
     let last_life_was_ended =
         given("incarnation").is_some() && given("incarnation") == given("fenced-incarnation");
     match given("proof").filter(|_| last_life_was_ended) {
         Some(by) => format!("its loss is proven by {by}"),
-        None if given("expected") == Some("down") => "it left in order, or was fenced".to_owned(),
+        None if given("expected") == Some("down") => {
+            "it shut down cleanly or was fenced".to_owned()
+        }
         // Only Systole's coordinator waits for the run lease to expire before writing this.
         None if !facts.options.fencing_enabled && given("incarnation").is_some() => {
-            "its lease has run out, so it has stopped what it ran by itself (proof: lease)"
-                .to_owned()
+            "its run lease has expired, so it has stopped its resources (proof: lease)".to_owned()
         }
-        None => "it is away, and not expected".to_owned(),
+        None => "it is not expected to be up".to_owned(),
     }
 }
 
@@ -209,7 +227,7 @@ fn orders(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
             .cloned()
             .collect();
         let why = if specific.is_empty() { why } else { specific };
-        said.push(format!("The plan has a {what}: {}.", why.join("; ")));
+        said.push(format!("Scheduled: {what}: {}.", why.join("; ")));
     }
     said
 }
@@ -229,7 +247,7 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
         (true, ..) => {
             let fate = fate::of(outcome, rsc);
             let what = match fate.does {
-                _ if fate.blocked => "what is to be done with it can't be done",
+                _ if fate.blocked => "its planned action is blocked",
                 Does::Stop => "will be stopped",
                 _ if !it.active.contains(&node) => "will be started here",
                 Does::Recover | Does::Restart | Does::Repromote => "will be restarted",
@@ -249,7 +267,7 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
             }
         }
         (_, Some(found), _) if !available && matches!(found.cause, Cause::Colocation { .. }) => {
-            "may not run here as long as the node is as it is".to_owned()
+            "blocked by the state of this node".to_owned()
         }
         (_, Some(found), _) => {
             format!(
@@ -260,14 +278,14 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
         (_, None, Some(score)) if score.is_minus_infinite() && available => {
             "may not run here".to_owned()
         }
-        (_, None, None) => "may not run here: nothing allows it".to_owned(),
-        _ if !available => "may not run here as long as the node is as it is".to_owned(),
+        (_, None, None) => "may not run here: no constraint allows it".to_owned(),
+        _ if !available => "blocked by the state of this node".to_owned(),
         _ => match words::placed(outcome, rsc) {
             Some(other) => format!(
-                "may run here, but {} is better or as good",
+                "may run here, but {} has an equal or higher score",
                 words::name(outcome, other)
             ),
-            None => "may run here, but is not to run anywhere".to_owned(),
+            None => "may run here, but is not placed on any node".to_owned(),
         },
     };
     Line {
@@ -321,7 +339,7 @@ fn short(said: &[String], lines: &[Line]) -> String {
         out.push_str(&format!("  {named}: {now}{why}\n"));
     }
     if groups.len() > GROUPS {
-        out.push_str("  All resources are told of with --scores.\n");
+        out.push_str("  Use --scores to list all resources.\n");
     }
     out
 }

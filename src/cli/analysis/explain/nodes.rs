@@ -36,9 +36,9 @@ pub(super) fn hindrance(outcome: &Outcome, node: NodeIdx) -> Option<Hindrance> {
     let fact = &outcome.facts.nodes[node];
     let because = |why, cure| Some(Hindrance { why, cure });
     if fact.unclean {
-        because("its state is not known: it must be fenced first", None)
+        because("its state is unknown: it must be fenced first", None)
     } else if outcome.plan.now.nodes[node].unclean {
-        because("it is to be fenced", None)
+        because("it is scheduled for fencing", None)
     } else if !fact.online {
         because("it is offline", None)
     } else if fact.standby_on_fail {
@@ -80,7 +80,9 @@ pub(super) fn why_fenced(outcome: &Outcome, node: NodeIdx) -> Option<String> {
 /// Returns a resource followed by its ancestors.
 pub(super) fn family(outcome: &Outcome, rsc: RscIdx) -> Vec<RscIdx> {
     let mut family = vec![rsc];
-    while let Some(parent) = outcome.facts.rscs[*family.last().expect("it has one member")].parent {
+    while let Some(parent) =
+        outcome.facts.rscs[*family.last().expect("the list is not empty")].parent
+    {
         family.push(parent);
     }
     family
@@ -213,7 +215,7 @@ pub(super) fn obstacles(nodes: &[OfNode]) -> String {
         };
         let cure = cure
             .as_ref()
-            .map(|cure| format!(" (`crm {cure}` ends that)"));
+            .map(|cure| format!(" (`crm {cure}` resolves this)"));
         let cure = cure.unwrap_or_default();
         let why = why.split(words::LAST_AT).next().unwrap_or(why);
         match groups.iter_mut().find(|it| it.0 == why && it.1 == cure) {

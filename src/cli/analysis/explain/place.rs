@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Text used when all nodes have the same score.
-const NONE_PREFERRED: &str = "no node is preferred";
+const NONE_PREFERRED: &str = "scores are equal";
 /// Maximum number of colocated resources to search.
 const REACH: usize = 60;
 
@@ -114,7 +114,7 @@ impl Search<'_> {
                 match &mut node.obstacle {
                     Some((_, cure)) => *cure = None,
                     None if node.score.is_none() => {
-                        let why = "nothing allows it there (symmetric-cluster=false)";
+                        let why = "no constraint allows it there (symmetric-cluster=false)";
                         node.obstacle = Some((why.to_owned(), None));
                     }
                     None => {}
@@ -235,7 +235,7 @@ impl Search<'_> {
             let mut there = leaves.iter();
             if there.any(|leaf| words::placed(outcome, *leaf) == Some(node)) {
                 let with = words::known(outcome, *with);
-                return Some(format!("colocation {constraint}: {with} is to run there"));
+                return Some(format!("colocation {constraint}: {with} is placed there"));
             }
         }
         if found.is_empty() {
@@ -267,7 +267,7 @@ impl Search<'_> {
                     .and_then(|it| self.on(*with, Some(constraint), |search| search.role(*it)));
                 return Some(why.unwrap_or_else(|| {
                     let (with, other) = (words::known(outcome, *with), words::name(outcome, other));
-                    format!("colocation {constraint}: {with} is to be promoted on {other}")
+                    format!("colocation {constraint}: {with} will be promoted on {other}")
                 }));
             }
             let was_here = |leaf: &&RscIdx| outcome.facts.rscs[**leaf].active.contains(&node);
@@ -289,7 +289,7 @@ impl Search<'_> {
             if let Some(other) = elsewhere.find(|other| *other != node) {
                 let (with, other) = (words::known(outcome, *with), words::name(outcome, other));
                 return Some(format!(
-                    "colocation {constraint}: {with} is to run on {other}"
+                    "colocation {constraint}: {with} is placed on {other}"
                 ));
             }
         }
@@ -397,19 +397,19 @@ impl Search<'_> {
         let promoted = outcome.plan.now.rscs[leaf].next_role == Role::Promoted;
         let is = match (promoted, fact.active.contains(&node)) {
             (true, true) if fact.role == Role::Promoted => "is promoted there",
-            (true, _) => "is to be promoted there",
+            (true, _) => "will be promoted there",
             (false, true) => "runs there",
             (false, false) => {
                 let why = self.on(with, Some(constraint), |it| it.preferred(leaf, node));
                 match why {
                     Some(why) if !why.starts_with(NONE_PREFERRED) => return why,
-                    _ => "is to run there",
+                    _ => "is placed there",
                 }
             }
         };
         let with = words::known(outcome, with);
         match constraint.starts_with('#') {
-            true => format!("it belongs together with {with}, which {is}"),
+            true => format!("it is implicitly colocated with {with}, which {is}"),
             false => format!("colocation {constraint}: {with} {is}"),
         }
     }
@@ -426,9 +426,10 @@ impl Search<'_> {
         }
         // A healthy resource moves only because it has no stickiness.
         Some(match self.outcome.facts.rscs[rsc].active.is_empty() {
-            true => format!("{NONE_PREFERRED}, so the one that runs least"),
+            true => format!("{NONE_PREFERRED}, so the node with the fewest resources was chosen"),
             false => format!(
-                "{NONE_PREFERRED}, so the one that runs least; nothing holds it where it is (resource-stickiness=0)"
+                "{NONE_PREFERRED}, so the node with the fewest resources was chosen; it has no \
+                 preference for its current node (resource-stickiness=0)"
             ),
         })
     }

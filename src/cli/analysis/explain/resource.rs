@@ -76,7 +76,7 @@ pub(crate) fn text(asked: &Asked, top: RscIdx, only: Option<NodeIdx>, scores: bo
     let mut lines = vec![told.head];
     lines.extend(told.more.iter().map(|line| format!("  {line}")));
     if !told.changes.is_empty() {
-        lines.push("What would change it (tried on a copy):".to_owned());
+        lines.push("Suggested changes (verified on a copy of the CIB):".to_owned());
         let changes = told.changes.iter();
         lines.extend(changes.map(|(typed, effect)| format!("  {typed}   # {effect}")));
     }
@@ -154,7 +154,7 @@ fn nodes(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<OfNode> {
 /// Explains why the resource is not running, without naming it.
 pub(super) fn why_nowhere(outcome: &Outcome, rsc: RscIdx) -> String {
     if let Some(why) = told_to_stop(outcome, rsc) {
-        return format!("it is told to be stopped ({why})");
+        return format!("it is disabled ({why})");
     }
     let facts = &outcome.facts;
     if facts.options.fencing_enabled && !facts.fence_device_known {
@@ -164,7 +164,7 @@ pub(super) fn why_nowhere(outcome: &Outcome, rsc: RscIdx) -> String {
         let mut handled = facts.handled.iter();
         let why = handled.find(|(whose, ..)| *whose == rsc);
         let why = why.map(|(.., how)| words::cause(outcome, how));
-        return why.unwrap_or_else(|| "a failure that can't be cured blocks it".to_owned());
+        return why.unwrap_or_else(|| "an unrecoverable failure blocks it".to_owned());
     }
     let placed = words::placed(outcome, rsc);
     if let Some(target) = placed.filter(|_| !fate::arrives(outcome, rsc)) {

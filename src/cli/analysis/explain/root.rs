@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Marks a cause that resolves by waiting.
-pub(super) const AGENT_SAYS: &str = "and its agent says then whether it can be promoted";
+pub(super) const AGENT_SAYS: &str = "and its agent then reports whether it can be promoted";
 /// Maximum length of a dependency chain.
 const STEPS: usize = 12;
 
@@ -151,13 +151,11 @@ impl<'a> Search<'a> {
             }
         }
         if facts.options.stop_all_resources {
-            return Some("all resources are told to be stopped (stop-all-resources=true)".into());
+            return Some("all resources are disabled (stop-all-resources=true)".into());
         }
         if let Some(told) = told_to_stop(self.outcome, rsc) {
             let subject = self.subject(told);
-            return Some(format!(
-                "{subject} is told to be stopped (target-role=Stopped)"
-            ));
+            return Some(format!("{subject} is disabled (target-role=Stopped)"));
         }
         if words::placed(self.outcome, rsc).is_some()
             && let Some(why) = self.never_begun(rsc)
@@ -190,14 +188,14 @@ impl<'a> Search<'a> {
             return words::cause(self.outcome, how);
         }
         if self.outcome.facts.rscs[rsc].active.len() > 1 {
-            return "it may run once only, and stopping it is forbidden (multiple-active=block)"
+            return "it may run on only one node, and stopping it is forbidden (multiple-active=block)"
                 .into();
         }
         // A resource frozen by ticket loss has no other marker.
         let mut tickets = self.outcome.facts.tickets.iter();
         match tickets.find(|(_, state)| !state.granted) {
             Some((ticket, _)) => format!("ticket {ticket} is lost (loss-policy=freeze)"),
-            None => "a failure that can't be cured".to_owned(),
+            None => "an unrecoverable failure".to_owned(),
         }
     }
 
@@ -254,7 +252,7 @@ impl<'a> Search<'a> {
                         let lost = outcome.facts.nodes[node].unclean && !outcome.facts.quorate;
                         match lost {
                             true => {
-                                format!("{name} is lost, and can't be fenced without a quorum")
+                                format!("{name} is lost, and can't be fenced without quorum")
                             }
                             false => format!("{name} {state}"),
                         }
@@ -360,7 +358,7 @@ impl<'a> Search<'a> {
             return Some(format!("{id} is started first, {AGENT_SAYS}"));
         }
         let why = leaves.into_iter().find_map(|leaf| self.role(leaf))?;
-        Some(format!("no instance of {id} is to be promoted: {why}"))
+        Some(format!("no instance of {id} will be promoted: {why}"))
     }
 
     /// Explains why the resource is restarted in place.
@@ -377,7 +375,7 @@ impl<'a> Search<'a> {
             return Some(words::cause(outcome, how));
         }
         if outcome.facts.rscs[rsc].active.len() > 1 {
-            return Some("it may run once only (multiple-active)".to_owned());
+            return Some("it may run on only one node (multiple-active)".to_owned());
         }
         // A monitor is never the cause.
         let probe = |action: &&ActionCause| {
@@ -534,7 +532,7 @@ pub(super) fn promotion(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
     }
     // -1 is the default when the agent has set no promotion score.
     if *own == Score::new(-1) {
-        return Some("its agent has not said that it can be promoted (promotion score -1)".into());
+        return Some("its agent has not set a promotion score (default -1)".into());
     }
     let others = scores.iter().filter(|(instance, _)| promoted(*instance));
     let others =

@@ -46,14 +46,14 @@ fn failures(asked: &Asked, rsc: RscIdx) -> Vec<String> {
         let timeout_ms = it.failure_timeout_ms;
         if timeout_ms == 0 || facts.timeouts_off.contains(&whose) || last_s == 0 {
             told.push(format!(
-                "{id} is not tried on {name} again by itself (no failure-timeout)."
+                "{id} is not retried on {name} automatically (no failure-timeout)."
             ));
             continue;
         }
         let seconds = i64::try_from(timeout_ms / 1000).unwrap_or(i64::MAX);
         let at = DateTime::from_epoch(last_s.saturating_add(seconds).saturating_add(1));
         told.push(format!(
-            "{id} may be tried on {name} again at {at} (failure-timeout={}).",
+            "{id} can be retried on {name} at {at} (failure-timeout={}).",
             span::readable(timeout_ms)
         ));
     }
@@ -72,7 +72,7 @@ fn connection(asked: &Asked, rsc: RscIdx) -> Option<String> {
     let at = DateTime::from_epoch(asked.outcome.graph.recheck_by?);
     let every = span::readable(interval_ms);
     Some(format!(
-        "{} is tried again at {at} (reconnect_interval={every}).",
+        "{} is retried at {at} (reconnect_interval={every}).",
         it.id
     ))
 }
@@ -104,8 +104,8 @@ fn dates(asked: &Asked, rsc: RscIdx) -> Vec<String> {
             let (verdict, next_s) = judge_date(date, now);
             let next = next_s.map(DateTime::from_epoch);
             let text = match (verdict, next) {
-                (DateVerdict::NotYet, Some(next)) => format!("begins to count at {next}"),
-                (DateVerdict::InEffect, Some(next)) => format!("counts until {next}"),
+                (DateVerdict::NotYet, Some(next)) => format!("takes effect at {next}"),
+                (DateVerdict::InEffect, Some(next)) => format!("applies until {next}"),
                 // A `date_spec` recurs.
                 (DateVerdict::Expired, _) if date.get("operation") != Some("date_spec") => {
                     let end = date.get("end").map(|end| format!(" at {end}"));

@@ -96,7 +96,7 @@ pub(super) fn of(
         told.push_str(&format!(" {back}"));
     }
     if let Some(root) = first.root.as_ref().filter(|root| !root.way.is_empty()) {
-        more.push(format!("By way of {}.", root.way.join(", then ")));
+        more.push(format!("Dependency chain: {}.", root.way.join(", then ")));
     }
     for tale in tales.iter().skip(1).take(GROUPS) {
         let told = sentence(outcome, top, tale, false);
@@ -181,18 +181,17 @@ fn back(outcome: &Outcome, tale: &Tale) -> Option<String> {
     let members = facts.node_order.iter().copied();
     let members = members.filter(|node| !facts.nodes[*node].pacemaker_remote);
     if why.contains(root::AGENT_SAYS) || why.ends_with(JOINS) {
-        return Some("That comes by itself.".to_owned());
+        return Some("No action is needed.".to_owned());
     }
-    let start = "`systemctl start systole` there";
+    let start = "run `systemctl start systole` there";
     if why.contains("quorum") {
         let away = members.filter(|node| !facts.nodes[*node].online);
         let away: Vec<&str> = away.map(|node| words::name(outcome, node)).collect();
         return Some(match away.is_empty() {
-            true => {
-                "No member is known to be away: `crm doctor` tells whose votes are missing.".into()
-            }
+            true => "No member is known to be offline: `crm doctor` shows which votes are missing."
+                .into(),
             false => format!(
-                "That ends when enough of these are back ({start}): {}.",
+                "This is resolved when enough of these nodes rejoin ({start}): {}.",
                 away.join(", ")
             ),
         });
@@ -209,7 +208,8 @@ fn back(outcome: &Outcome, tale: &Tale) -> Option<String> {
     let unproven = gone.iter().find(|node| facts.nodes[**node].unclean);
     if let Some(lost) = unproven.map(|node| words::name(outcome, *node)) {
         return Some(format!(
-            "That ends when {lost} is proven to be off: `crm node clearstate {lost}` says so, if that is certain."
+            "This is resolved when {lost} is proven to be off: if you are certain that it is, run \
+             `crm node clearstate {lost}`."
         ));
     }
     let names: Vec<&str> = gone
@@ -218,9 +218,9 @@ fn back(outcome: &Outcome, tale: &Tale) -> Option<String> {
         .collect();
     match names.as_slice() {
         [] => None,
-        [one] => Some(format!("That ends when {one} is back ({start}).")),
+        [one] => Some(format!("This is resolved when {one} rejoins ({start}).")),
         some => Some(format!(
-            "That ends when one of these is back ({start}): {}.",
+            "This is resolved when one of these nodes rejoins ({start}): {}.",
             some.join(", ")
         )),
     }
@@ -332,9 +332,9 @@ fn sentence(outcome: &Outcome, top: RscIdx, tale: &Tale, whole: bool) -> String 
         let runs = fate::told(outcome, &subject, &tale.members, many);
         let runs = runs.split(", and ").next().unwrap_or(&runs).to_owned();
         return runs
-            + ", and the cluster leaves everything alone: fencing is on, but there is no fence device \
-               (`crm configure primitive ID stonith:AGENT ...` adds one; `crm configure property \
-               stonith-enabled=false` goes without, where no data is shared).";
+            + ", and the cluster takes no action at all: fencing is on, but there is no fence \
+                 device (`crm configure primitive ID stonith:AGENT ...` adds one; `crm configure \
+                 property stonith-enabled=false` disables fencing, if no data is shared).";
     }
     let mut told = fate::told(outcome, &subject, &tale.members, many);
     if let Some(root) = &tale.root {
@@ -406,7 +406,7 @@ fn alone(outcome: &Outcome, rsc: RscIdx, node: &OfNode) -> Option<String> {
     let (id, name) = (words::id(outcome, rsc), &node.name);
     Some(match against(outcome, rsc, node, best) {
         (true, why) => format!("{name} may not run {id}: {why}."),
-        (false, why) => format!("{id} is not to run on {name}: {why}."),
+        (false, why) => format!("{id} is not placed on {name}: {why}."),
     })
 }
 
@@ -414,12 +414,15 @@ fn alone(outcome: &Outcome, rsc: RscIdx, node: &OfNode) -> Option<String> {
 fn against(outcome: &Outcome, rsc: RscIdx, node: &OfNode, best: Option<&str>) -> (bool, String) {
     match (&node.obstacle, node.score) {
         (Some((why, cure)), _) => {
-            let cure = cure.as_ref().map(|it| format!(" (`crm {it}` ends that)"));
+            let cure = cure
+                .as_ref()
+                .map(|it| format!(" (`crm {it}` resolves this)"));
             (true, format!("{why}{}", cure.unwrap_or_default()))
         }
         (None, None) => (
             true,
-            "nothing allows it there (symmetric-cluster=false, or resource-discovery)".to_owned(),
+            "no constraint allows it there (symmetric-cluster=false, or resource-discovery)"
+                .to_owned(),
         ),
         (None, Some(mine)) if mine.is_minus_infinite() => (true, format!("its score is {mine}")),
         (None, Some(mine)) => {
@@ -481,7 +484,7 @@ fn promoted(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
         Role::Promoted => "",
         _ => "not ",
     };
-    Some(format!("It is {not}to be promoted: {why}."))
+    Some(format!("It is {not}chosen for promotion: {why}."))
 }
 
 /// Returns the lost nodes that must be fenced before the resource can start. While there is one, no

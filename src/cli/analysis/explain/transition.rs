@@ -34,13 +34,13 @@ pub(crate) fn explain(asked: &Asked, name: Option<&str>) -> (String, Value) {
         .collect();
     let mut text = short(asked, name);
     if !steps.is_empty() {
-        text.push_str("\nWhy each action is in it:\n");
+        text.push_str("\nReasons for each action:\n");
         for step in &steps {
             text.push_str(&told(outcome, step));
         }
     }
     if !blocked.is_empty() {
-        text.push_str("\nWhat would have to be done, but can't be:\n");
+        text.push_str("\nRequired but blocked actions:\n");
         for action in &blocked {
             let what = words::action(outcome, action.action);
             text.push_str(&format!("     {what}\n"));
@@ -89,7 +89,7 @@ fn short(asked: &Asked, name: Option<&str>) -> String {
     let count = outcome.graph.synapses.len();
     let when = DateTime::from_epoch(asked.input.now_s);
     let (what, was) = match name {
-        Some(name) => (format!("{name} was decided at {when}: it"), "had"),
+        Some(name) => (format!("{name} was computed at {when}: it"), "had"),
         None => ("The plan".to_owned(), "has"),
     };
     let mut out = match count {
@@ -99,7 +99,7 @@ fn short(asked: &Asked, name: Option<&str>) -> String {
     };
     if !outcome.facts.quorate {
         out.push_str(&format!(
-            "There is no quorum: no-quorum-policy={} decides.\n",
+            "There is no quorum: no-quorum-policy={} applies.\n",
             outcome
                 .facts
                 .options
@@ -112,7 +112,7 @@ fn short(asked: &Asked, name: Option<&str>) -> String {
         out.push_str(&format!("  {line}\n"));
     }
     if !outcome.warnings.is_empty() {
-        out.push_str("\nWhat was wrong in it:\n");
+        out.push_str("\nWarnings:\n");
     }
     for warning in &outcome.warnings {
         out.push_str(&format!("  {}\n", warning.text));
@@ -124,7 +124,7 @@ fn short(asked: &Asked, name: Option<&str>) -> String {
 fn told(outcome: &Outcome, step: &Action) -> String {
     let mut out = format!("{:>4} {}", step.id.0, words::action(outcome, step.id));
     if step.kind == ActionKind::Pseudo {
-        out.push_str(" (nothing is executed)");
+        out.push_str(" (pseudo action)");
     }
     out.push('\n');
     let known = outcome.causes.actions.iter();
@@ -132,9 +132,9 @@ fn told(outcome: &Outcome, step: &Action) -> String {
     let mut why = known.map_or_else(Vec::new, |it| reasons(outcome, it, Effect::Required));
     if why.is_empty() {
         let shown = if step.kind == ActionKind::Pseudo {
-            "it marks what happens to its members"
+            "it orders the actions of its members"
         } else {
-            "it is under way already"
+            "it is already in progress"
         };
         why.push(shown.to_owned());
     }
@@ -172,8 +172,8 @@ pub(super) fn reasons(outcome: &Outcome, action: &ActionCause, effect: Effect) -
         let other = words::action(outcome, it.by);
         let text = match (&it.constraint, effect) {
             (Some(id), _) => format!("{other} ({id})"),
-            (None, Effect::Required) => format!("{other} goes with it"),
-            (None, Effect::Blocked) => format!("{other} can't be done"),
+            (None, Effect::Required) => format!("{other} requires it"),
+            (None, Effect::Blocked) => format!("{other}, which is also blocked"),
         };
         if !found.contains(&text) {
             found.push(text);

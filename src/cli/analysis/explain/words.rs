@@ -90,7 +90,7 @@ pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
             constraint, with, ..
         } if constraint.starts_with('#') => {
             let nowhere = nowhere(outcome, *with);
-            format!("it belongs together with {}{nowhere}", id(with))
+            format!("it is implicitly colocated with {}{nowhere}", id(with))
         }
         Cause::Colocation {
             constraint,
@@ -126,7 +126,7 @@ pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
             format!("ticket {ticket} {state} ({constraint})")
         }
         Cause::Capacity { what, need, left } => {
-            format!("{need} {what} is needed, and {left} is left there (placement-strategy)")
+            format!("requires {need} {what}, but only {left} is available (placement-strategy)")
         }
         Cause::Option(name @ "no-quorum-policy") => {
             let policy = outcome.facts.options.table.get(name).unwrap_or("stop");
@@ -135,9 +135,9 @@ pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
         Cause::Option(name) => format!("cluster option {name}"),
         Cause::Meta { rsc, name } => limit(outcome, *rsc, name),
         Cause::Stickiness => "it prefers to stay (resource-stickiness)".to_owned(),
-        Cause::Unmanaged => "it is not managed, so it stays".to_owned(),
-        Cause::Removed => "it is not configured any more".to_owned(),
-        Cause::NodeScore => "score of the node".to_owned(),
+        Cause::Unmanaged => "it is unmanaged".to_owned(),
+        Cause::Removed => "it is no longer configured".to_owned(),
+        Cause::NodeScore => "node score".to_owned(),
         Cause::Failure {
             rsc,
             node: on,
@@ -173,23 +173,26 @@ pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
         }
         Cause::Placed { rsc, from, to } => placement(outcome, *rsc, *from, *to),
         Cause::Role { rsc, from, to } => {
-            format!("{} is to be {to} instead of {from}", id(rsc))
+            format!("{} changes role from {from} to {to}", id(rsc))
         }
         Cause::Recovery { rsc } => recovery(outcome, *rsc),
-        Cause::Restart { rsc } => format!("{} has to be started anew", id(rsc)),
+        Cause::Restart { rsc } => format!("{} must be restarted", id(rsc)),
         Cause::Interrupted => "a live migration was interrupted".to_owned(),
-        Cause::Unknown => "whether it is active there is not known yet".to_owned(),
+        Cause::Unknown => "not yet known whether it is active there".to_owned(),
         Cause::Operation { id } => format!("operation {id} is configured"),
-        Cause::Cancelled(why) => format!("it ends: {why}"),
-        Cause::Forget(why) => format!("failures are forgotten: {why}"),
-        Cause::Leaving { node: on } => format!("{} is told to shut down", node(on)),
+        Cause::Cancelled(why) => format!("cancelled: {why}"),
+        Cause::Forget(why) => format!("failures are cleared: {why}"),
+        Cause::Leaving { node: on } => format!("{} is shutting down", node(on)),
         Cause::Unreachable { rsc } => format!("{} can't be stopped there", id(rsc)),
         Cause::MultiplyActive { rsc } => {
-            format!("{} may run once only (multiple-active)", id(rsc))
+            format!("{} may run on only one node (multiple-active)", id(rsc))
         }
-        Cause::Health { strategy } => format!("health of the node (strategy {strategy})"),
+        Cause::Health { strategy } => format!("node health (strategy {strategy})"),
         Cause::ShutdownLock { node: on } => {
-            format!("kept for {} while that is down (shutdown-lock)", node(on))
+            format!(
+                "locked to {} while that node is down (shutdown-lock)",
+                node(on)
+            )
         }
         Cause::ExclusiveDiscovery => "resource-discovery is exclusive to other nodes".to_owned(),
         Cause::Implied(what) => (*what).to_owned(),
@@ -230,9 +233,11 @@ fn limit(outcome: &Outcome, rsc: RscIdx, name: &str) -> String {
     };
     match value {
         Some(value) if name == "clone-max" => {
-            format!("{whose} has as many instances as it may ({name}={value})")
+            format!("{whose} has reached its instance limit ({name}={value})")
         }
-        Some(value) => format!("{whose} has as many instances there as it may ({name}={value})"),
+        Some(value) => {
+            format!("{whose} has reached its instance limit on that node ({name}={value})")
+        }
         None => format!("{name} of {whose}"),
     }
 }
@@ -269,10 +274,10 @@ fn result(agent: &AgentName, rc: i32, status: i32) -> String {
     if status == Some(ExecStatus::NotInstalled) || OcfExit(rc) == OcfExit::NOT_INSTALLED {
         if let Some(instead) = plugins::instead(&agent.kind).filter(|_| agent.is_fencing()) {
             return format!(
-                "{agent} is a plugin of cluster-glue, which does not run here; write instead: {instead}"
+                "{agent} is a cluster-glue plugin, which is not supported; use instead: {instead}"
             );
         }
-        return format!("the agent {agent}, or something that it needs, {NOT_INSTALLED}");
+        return format!("the agent {agent}, or one of its dependencies, {NOT_INSTALLED}");
     }
     match status {
         Some(status) if !matches!(status, ExecStatus::HardError | ExecStatus::FatalError) => {
@@ -343,7 +348,10 @@ pub(super) fn gives(cause: &str, score: Score) -> String {
 fn threshold_reached(id: &str, count: Score, threshold: Score, last_failure_s: i64) -> String {
     if count.is_infinite() {
         // A failed start is not retried on the same node, unless `start-failure-is-fatal` is false.
-        return format!("{id} failed there for good{}", last_at(last_failure_s));
+        return format!(
+            "the fail count of {id} there is INFINITY{}",
+            last_at(last_failure_s)
+        );
     }
     let times = if count == Score::new(1) {
         "once".to_owned()
@@ -369,15 +377,15 @@ fn last_at(time_s: i64) -> String {
 fn placement(outcome: &Outcome, rsc: RscIdx, from: Option<NodeIdx>, to: Option<NodeIdx>) -> String {
     let id = id(outcome, rsc);
     let Some(to) = to else {
-        return format!("{id} is not to run anywhere");
+        return format!("{id} is not placed on any node");
     };
     let to_name = name(outcome, to);
     let mut text = match from.filter(|from| *from != to) {
         Some(from) => format!(
-            "{id} is to run on {to_name} instead of {}",
+            "{id} is placed on {to_name} instead of {}",
             name(outcome, from)
         ),
-        None => format!("{id} is to run on {to_name}"),
+        None => format!("{id} is placed on {to_name}"),
     };
     if let Some((score, why)) = best(outcome, rsc, to) {
         text.push_str(&format!(" ({why}: {score})"));

@@ -210,11 +210,11 @@ fn fate(rsc: &str, before: &BTreeMap<String, Role>, played: &Played, failure: &F
     if to.is_empty() {
         let why = match (listed, failure.quorate) {
             (_, Some(false)) if from.iter().all(|node| failure.nodes.contains(node)) => {
-                "no majority is left that could start it elsewhere".to_owned()
+                "no quorum is left to start it elsewhere".to_owned()
             }
-            (_, Some(false)) => "no majority is left, so it is stopped, too".to_owned(),
+            (_, Some(false)) => "no quorum is left, so it is stopped too".to_owned(),
             (0, _) => explain::why_nowhere(&played.last, rsc),
-            _ => "nothing can prove that its node is off".to_owned(),
+            _ => "its node cannot be proven to be off".to_owned(),
         };
         return Fate::Lost { why };
     }

@@ -102,25 +102,27 @@ impl fmt::Display for Rail {
                 let then = if *stopped {
                     "it is stopped"
                 } else {
-                    "it goes on there, and the cluster does not care for it any more"
+                    "it keeps running there, unmanaged"
                 };
                 write!(f, "deletes {rsc}, which runs on {nodes}: {then}")
             }
             Rail::Fences { node, why } if why.is_empty() => write!(f, "fences {node}"),
             Rail::Fences { node, why } => write!(f, "fences {node}: {why}"),
             Rail::FencingOff => f.write_str(
-                "turns fencing off: what a lost node ran is started elsewhere without proof that the node is dead",
+                "turns fencing off: resources of a lost node are started elsewhere without proof \
+                 that the node is dead",
             ),
             Rail::SplitBrain { policy } => write!(
                 f,
-                "neither fencing nor quorum is left (stonith-enabled=false with no-quorum-policy={policy}): \
-                 after a split, both parts run the same"
+                "neither fencing nor quorum is left (stonith-enabled=false with \
+                 no-quorum-policy={policy}): after a network partition, both sides run the same \
+                 resources"
             ),
             Rail::Maintenance => {
                 f.write_str("maintenance mode: nothing is monitored, recovered or fenced any more")
             }
             Rail::NeverSettles => {
-                f.write_str("the cluster would not come to rest: what it does undoes itself")
+                f.write_str("the cluster would not converge: its actions undo each other")
             }
         }
     }

@@ -136,7 +136,7 @@ fn warns_with_reason_when_resource_would_run_nowhere() {
     let told = rails(&becomes(&old, &cib(NO_FENCING, &dummy("db", stopped), "")));
     assert_eq!(
         told,
-        ["stops db, which runs nowhere afterwards: it is told to be stopped (target-role=Stopped)"]
+        ["stops db, which runs nowhere afterwards: it is disabled (target-role=Stopped)"]
     );
 }
 

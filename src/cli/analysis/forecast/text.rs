@@ -33,7 +33,7 @@ pub(crate) fn as_text(forecast: &Forecast) -> String {
             actions(n)
         )),
         (deeds, n) => {
-            out.push_str(&format!("What will be done ({}):\n", actions(n)));
+            out.push_str(&format!("Planned actions ({}):\n", actions(n)));
             for deed in deeds {
                 out.push_str(&format!("  {deed}\n"));
             }
@@ -41,14 +41,14 @@ pub(crate) fn as_text(forecast: &Forecast) -> String {
     }
     let away: Vec<&Interruption> = forecast.interruptions.iter().collect();
     if !away.is_empty() {
-        out.push_str("Interrupted meanwhile:\n");
+        out.push_str("Downtime:\n");
         let width = away.iter().map(|it| name(it).len()).max().unwrap_or(0);
         for it in away {
             out.push_str(&format!("  {:width$}  {}\n", name(it), how_long(it)));
         }
     }
     if !forecast.rails.is_empty() {
-        out.push_str("Think about it first:\n");
+        out.push_str("Warnings:\n");
         for rail in &forecast.rails {
             out.push_str(&format!("  ! {rail}\n"));
         }
@@ -66,7 +66,7 @@ fn name(it: &Interruption) -> String {
 
 fn how_long(it: &Interruption) -> String {
     let Some(ms) = it.ms else {
-        return "and does not come back".to_owned();
+        return "remains stopped".to_owned();
     };
     let worst = if it.worst_ms > 0 {
         format!(", at most {} by its timeouts", span::readable(it.worst_ms))
@@ -74,7 +74,7 @@ fn how_long(it: &Interruption) -> String {
         String::new()
     };
     let fencing = if it.fencing {
-        ", and as long as fencing takes"
+        ", plus the fencing time"
     } else {
         ""
     };
@@ -82,11 +82,11 @@ fn how_long(it: &Interruption) -> String {
         format!("about {}{worst}{fencing}", span::readable(ms))
     } else if ms > 0 {
         format!(
-            "more than {}{worst}{fencing} (some of it never ran yet)",
+            "more than {}{worst}{fencing} (incomplete timing history)",
             span::readable(ms)
         )
     } else {
-        format!("for a time that is not known{worst}{fencing} (it never did that yet)")
+        format!("unknown{worst}{fencing} (no timing history)")
     }
 }
 

@@ -38,14 +38,14 @@ pub(super) fn run(
 ) -> Result<(), Failure> {
     let (Some(_), [verdict]) = (&drill.node, verdicts) else {
         return Err(
-            Failure::usage("only one node at a time is really taken away")
+            Failure::usage("a live drill supports only one node at a time")
                 .cure("crm drill --node NODE --really"),
         );
     };
     if !shell.access.live() {
         return Err(Failure::new(
             CrmExit::DISCONNECTED,
-            "there are no machines behind a CIB file",
+            "a live drill requires a running cluster, not a CIB file",
         ));
     }
     let node = verdict.failure.nodes[0].clone();
@@ -55,7 +55,7 @@ pub(super) fn run(
     let lost: Vec<&str> = verdict.lost().collect();
     if !lost.is_empty() && !shell.force {
         let text = format!("nothing was done: {} would be lost", lost.join(", "));
-        return Err(Failure::new(CrmExit::UNSAFE, text).cure("--force does it all the same"));
+        return Err(Failure::new(CrmExit::UNSAFE, text).cure("use --force to proceed anyway"));
     }
     if !plan::is_settled(cib) && !shell.force {
         return Err(
@@ -64,7 +64,7 @@ pub(super) fn run(
         );
     }
     if (shell.person || drill.ask) && !drill.yes && !shell.force {
-        let how = if drill.fence { "Fence" } else { "Empty" };
+        let how = if drill.fence { "Fence" } else { "Drain" };
         if !shell.ask(&format!("{how} {node} now?"))? {
             return Err(Failure::new(CrmExit::ERROR, "nothing was done"));
         }
@@ -176,7 +176,7 @@ impl Fencing {
         let broken = || {
             Err((
                 CrmExit::SOFTWARE,
-                "the request to fence broke off".to_owned(),
+                "the fencing request was aborted".to_owned(),
             ))
         };
         let ended = self.thread.join().unwrap_or_else(|_| broken());
@@ -276,10 +276,10 @@ fn report(
         return shell.say(&format!("{value:#}"));
     }
     let mut out = match fenced_ms {
-        None => format!("{node} was emptied."),
+        None => format!("{node} was drained."),
         Some(ms) => format!("{node} was fenced, which took {}.", span::readable(ms)),
     };
-    out.push_str(" Each service was away:\n");
+    out.push_str(" Downtime per service:\n");
     // The forecast starts when the node's loss is proven.
     let plus = if fenced_ms.is_some() {
         " after the fencing"
@@ -291,7 +291,7 @@ fn report(
         let (expected, seen) = of(rsc);
         let expected = match expected {
             None => "not expected".to_owned(),
-            Some(Interruption { ms: None, .. }) => "expected for good".to_owned(),
+            Some(Interruption { ms: None, .. }) => "expected to remain stopped".to_owned(),
             Some(Interruption {
                 ms: Some(ms),
                 known: true,
@@ -307,7 +307,7 @@ fn report(
         out.push_str(&format!("  {rsc:width$}  {seen} ({expected})\n"));
     }
     if names.is_empty() {
-        out.push_str("  nothing was\n");
+        out.push_str("  none\n");
     }
     shell.show(&out)
 }

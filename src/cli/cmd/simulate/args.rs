@@ -256,28 +256,28 @@ pub(super) const HELP: &str = "\
 Usage:
   systole simulate [OPTION...]
 
-Show what the cluster would do, and what would become of it, without touching anything.
+Show what the cluster would do, and the resulting state, without changing anything.
 
 Input:
   -x, --xml-file=FILE        Read the CIB from FILE (also .bz2; `-` is standard input)
   -p, --xml-pipe             Read the CIB from standard input
-  -L, --live-check           Ask the running cluster
+  -L, --live-check           Read the CIB from the running cluster
 
 What to do:
   -R, --run                  Show what the cluster would do
-  -S, --simulate             ... and what would become of it
+  -S, --simulate             ... and the resulting state
   -X, --in-place             ... and write that back to the input file
   -s, --show-scores          Show placement scores
   -U, --show-utilization     Show utilization
   -A, --show-attrs           Show node attributes
   -c, --show-failcounts      Show failed operations
   -Q, --quiet                Show scores and utilization only
-  -j, --pending              Show what is under way (always on)
+  -j, --pending              Show pending operations (always on)
   -V, --verbose              Show action numbers in Graphviz drawings
   -P, --profile=DIR          Time all files *.xml in DIR
   -N, --repeat=N             ... each N times
 
-What to try first:
+Events to inject:
   -u, --node-up=NODE         A node comes online
   -d, --node-down=NODE       A node is taken offline
   -f, --node-fail=NODE       A node is lost
@@ -295,9 +295,9 @@ What to save:
   -G, --save-graph=FILE      The transition graph (XML)
   -D, --save-dotfile=FILE    The transition graph (Graphviz)
       --save-svg=FILE        The transition graph (a picture: nodes are lanes, time goes right)
-  -a, --all-actions          In a Graphviz drawing, also what is not needed
-  -I, --save-input=FILE      The CIB as the policy saw it
-  -O, --save-output=FILE     The CIB as it would become
+  -a, --all-actions          Include optional actions in the Graphviz graph
+  -I, --save-input=FILE      The CIB as the policy engine saw it
+  -O, --save-output=FILE     The CIB after the simulation
 
       --output-as=FORMAT     text, xml or none
       --output-to=FILE       Write there instead of standard output

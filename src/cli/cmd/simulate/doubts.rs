@@ -16,7 +16,8 @@ pub(super) fn doubts(options: &Options, facts: &Facts, wall_s: i64) -> Vec<Strin
         && DateTime::parse(date, DateTime::from_epoch(wall_s)).is_err()
     {
         found.push(format!(
-            "--set-datetime {date}: no point of time, so the run is about now; write for example \"2026-11-27 10:00:00Z\""
+            "--set-datetime {date}: invalid date, using the current time; write for example \
+             \"2026-11-27 10:00:00Z\""
         ));
     }
     let wanted = &options.injections;
@@ -25,7 +26,7 @@ pub(super) fn doubts(options: &Options, facts: &Facts, wall_s: i64) -> Vec<Strin
             && text::boolean(value).is_none()
         {
             found.push(format!(
-                "--{option} {value}: taken for false; say true or false"
+                "--{option} {value}: treated as false; use true or false"
             ));
         }
     }
@@ -38,7 +39,7 @@ pub(super) fn doubts(options: &Options, facts: &Facts, wall_s: i64) -> Vec<Strin
     for (option, names) in nodes {
         for name in names.iter().filter(|name| !is_node(name)) {
             found.push(format!(
-                "--{option} {name}: there is no such node, so one is made up; {}",
+                "--{option} {name}: there is no such node, so one is created; {}",
                 known(facts)
             ));
         }

@@ -32,7 +32,7 @@ pub(super) enum Error {
         name: String,
         chain: chains::TooLong,
     },
-    #[error("the running cluster can't be asked ({0}); a CIB in a file can be read with -x")]
+    #[error("failed to query the running cluster ({0}); use -x to read a CIB from a file")]
     NoCluster(crate::cli::failure::Failure),
 }
 

@@ -40,7 +40,7 @@ enum Failure {
     Input(input::Error),
     #[error("failed to write {name}: {error}")]
     Output { name: String, error: std::io::Error },
-    #[error("failed to try this: {0}")]
+    #[error("simulation failed: {0}")]
     Simulate(#[from] what_if::Error),
 }
 

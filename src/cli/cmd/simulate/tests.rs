@@ -91,8 +91,8 @@ fn warns_about_unknown_names_and_invalid_values() {
             "-x CIB -S -d nobody",
             "--node-down nobody: there is no such node",
         ),
-        ("-x CIB -S -t junk", "--set-datetime junk: no point of time"),
-        ("-x CIB -S -q maybe", "--quorum maybe: taken for false"),
+        ("-x CIB -S -t junk", "--set-datetime junk: invalid date"),
+        ("-x CIB -S -q maybe", "--quorum maybe: treated as false"),
         (
             "-x CIB -S -F junk",
             "--op-fail junk: expected RESOURCE_TASK",

@@ -34,8 +34,10 @@ use source::{Look, Reader};
 /// Runs `systole watch`.
 pub fn run(shell: &mut Shell, watch: &args::Watch) -> Result<(), Failure> {
     if !(watch.interval.is_finite() && (0.1..=86_400.0).contains(&watch.interval)) {
-        return Err(Failure::usage(format!("{} is no interval", watch.interval))
-            .cure("write seconds from 0.1 to 86400"));
+        return Err(
+            Failure::usage(format!("{} is not a valid interval", watch.interval))
+                .cure("give a number of seconds from 0.1 to 86400"),
+        );
     }
     let mut watcher = Watcher {
         peer: Peer::find(watch.peer.as_deref(), watch.no_peer)?,
@@ -118,7 +120,7 @@ impl Watcher {
                     CrmExit::DATA,
                     format!("failed to read {}: {why}", look.name),
                 )
-                .cure("crm_verify -V tells all that is wrong with it"));
+                .cure("crm_verify -V lists all its errors"));
             }
         };
         let input = input(&cib);
@@ -254,8 +256,7 @@ fn older_words(peer: &Peer, look: &Look, before: &Answer) -> Result<Option<Strin
     let same = theirs.summary == peer::ours(&copy, What::Summary).summary;
     let helps = same && theirs.summary != before.summary;
     Ok(helps.then(|| {
-        "options have names that 2.1 does not know, and count as absent there (rules/input §33)"
-            .to_owned()
+        "options have names that 2.1 does not know and ignores (rules/input §33)".to_owned()
     }))
 }
 
@@ -275,8 +276,8 @@ fn as_text(
 ) -> String {
     let todo = match deeds.len() {
         0 => "nothing to do".to_owned(),
-        1 => "one thing to do".to_owned(),
-        n => format!("{n} things to do"),
+        1 => "one action".to_owned(),
+        n => format!("{n} actions"),
     };
     let state = match count {
         0 => "the same".to_owned(),
@@ -288,7 +289,7 @@ fn as_text(
         out.push_str(&format!("  {}\n", it.about));
         for (who, lines) in [("Pacemaker", &it.theirs), ("Systole", &it.ours)] {
             if lines.is_empty() {
-                out.push_str(&format!("    {who:<9}  does nothing else about it\n"));
+                out.push_str(&format!("    {who:<9}  has no other action for it\n"));
             }
             for line in lines {
                 out.push_str(&format!(

@@ -86,7 +86,7 @@ impl Peer {
         if code != 0 || !text.starts_with("Pacemaker") {
             return Err(Failure::new(
                 CrmExit::USAGE,
-                format!("{} is no crm_simulate of Pacemaker", words[0]),
+                format!("{} is not Pacemaker's crm_simulate", words[0]),
             )
             .cure("name it with --peer, or compare with what the cluster does next: --no-peer"));
         }
@@ -130,7 +130,7 @@ impl Peer {
             return Err(Failure::new(
                 CrmExit::DATA,
                 format!(
-                    "{} does not read this CIB ({code}): {}",
+                    "{} failed to read this CIB ({code}): {}",
                     words[0],
                     text.trim()
                 ),

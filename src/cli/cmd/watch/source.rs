@@ -193,8 +193,12 @@ fn command(line: &str) -> Result<Vec<String>, Failure> {
         return Err(Failure::usage("--command is empty").cure("--command /usr/sbin/cibadmin"));
     };
     if !program.starts_with('/') {
-        return Err(Failure::usage(format!("{program} is no full path"))
-            .cure("write the whole path, so that it is Pacemaker's program and not ours: /usr/sbin/cibadmin"));
+        return Err(
+            Failure::usage(format!("{program} is not an absolute path")).cure(
+                "give the absolute path, to select Pacemaker's program rather than Systole's: \
+                 /usr/sbin/cibadmin",
+            ),
+        );
     }
     super::peer::not_us(Path::new(&program))?;
     let name = Path::new(&program)
@@ -225,7 +229,7 @@ fn printed(words: &[String]) -> Result<Vec<u8>, Failure> {
         (0, out) => Ok(out.into_bytes()),
         (code, out) => Err(Failure::new(
             CrmExit::DISCONNECTED,
-            format!("{} ended with {code}: {}", words.join(" "), out.trim()),
+            format!("{} exited with {code}: {}", words.join(" "), out.trim()),
         )
         .cure("is the cluster running here? A file can be read with --file")),
     }
@@ -264,7 +268,9 @@ pub(super) fn run(words: &[String], env: &[(&str, String)]) -> Result<(i32, Stri
             format!("{}{}", ended.stderr.text(), ended.stdout.text()),
         )),
         How::Signaled(signal) => Err(failed(format!("killed by signal {signal}"))),
-        How::TimedOut | How::Stopped => Err(failed(format!("no end within {} s", LIMIT.as_secs()))),
+        How::TimedOut | How::Stopped => {
+            Err(failed(format!("timed out after {} s", LIMIT.as_secs())))
+        }
         How::CannotExec(_, why) => {
             Err(failed(why).cure("name the program of Pacemaker by its full path"))
         }
