@@ -1,10 +1,10 @@
-//! The agents that come with us, as texts in the binary, and their way to the disk.
+//! Bundled agents, embedded in the binary, and their installation on disk.
 //!
 //! ```text
 //!   DIR/ocf/systole/Dummy ...     resource agents of provider `systole`
-//!   DIR/ocf/systole/IPaddr2 ...   links to this program, which is that agent when called so
+//!   DIR/ocf/systole/IPaddr2 ...   symlinks to this binary, which dispatches on its name
 //!   DIR/fence/fence_hook ...      fence agents
-//!   DIR/fence/fence_sbd           link to this program, used where Debian's is not installed
+//!   DIR/fence/fence_sbd           symlink to this binary, used if Debian's is not installed
 //!   DIR/alert/alert_file ...      alert agents
 //! ```
 
@@ -40,10 +40,10 @@ pub const ALERT: [(&str, &str); 4] = [
     ),
 ];
 
-/// Agents that are this program under another name.
+/// Resource agents built into this binary and invoked through a symlink.
 pub const NATIVE: [&str; 3] = ["IPaddr2", "VirtualServer", "vrrp"];
 
-/// Fence agents that are.
+/// Fence agents built into this binary.
 pub const NATIVE_FENCE: [&str; 1] = ["fence_sbd"];
 
 /// An agent could not be installed.
@@ -54,8 +54,8 @@ pub struct InstallError {
     error: io::Error,
 }
 
-/// Writes all agents below `dir`, with links to `program` for the native ones. What is there already is replaced
-/// in one move, so an agent that runs meanwhile is not disturbed.
+/// Installs all agents under `dir`, with symlinks to `program` for the built-in ones. Existing
+/// files are replaced atomically, so running agents are unaffected.
 pub fn install(dir: &Path, program: &Path) -> Result<(), InstallError> {
     let (ocf, fence) = (dir.join("ocf/systole"), dir.join("fence"));
     let alert = dir.join("alert");
@@ -81,7 +81,7 @@ pub fn install(dir: &Path, program: &Path) -> Result<(), InstallError> {
 }
 
 fn write(path: &Path, text: &str) -> Result<(), InstallError> {
-    // An unchanged file is left alone: a daemon that starts does not write.
+    // Skip unchanged files, so that a normal daemon start writes nothing.
     if std::fs::read(path).is_ok_and(|old| old == text.as_bytes()) {
         return Ok(());
     }
@@ -112,7 +112,7 @@ mod tests {
     use crate::executor::agent::metadata;
 
     #[test]
-    fn agents_are_installed_and_describe_themselves() {
+    fn installed_agents_have_valid_metadata() {
         let dir = tempfile::tempdir().expect("temporary directory");
         install(dir.path(), Path::new("/bin/true")).expect("writable");
         install(dir.path(), Path::new("/bin/true")).expect("a second time too");
