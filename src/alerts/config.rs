@@ -1,7 +1,8 @@
-//! Whom to call for what, as the CIB says at one moment. // rules/cluster §17.1
+//! Alert configuration, evaluated from the CIB at a given time. // rules/cluster §17.1
 //!
-//! Rules are evaluated for each event, not when the configuration is read: who is called at night only is called at night,
-//! however long nothing is configured. Instance attributes under a rule count while it passes, too.
+//! Rules are evaluated per event, not when the configuration is read, so time-based rules take
+//! effect without a configuration change. Instance attributes with a rule likewise apply only while
+//! it passes.
 
 use std::path::PathBuf;
 
@@ -12,37 +13,37 @@ use crate::xml::Element;
 
 use super::vocab::{Moment, What};
 
-/// One recipient of one alert, with all that its call needs.
+/// One recipient of an alert, with the settings needed to invoke the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Receiver {
-    /// Alert and recipient, by their ids.
+    /// Alert ID and recipient ID.
     pub id: String,
-    /// The program.
+    /// Path of the alert agent.
     pub path: PathBuf,
-    /// Address, file, whatever the program takes.
+    /// Agent-specific recipient value, such as an address or file.
     pub recipient: Option<String>,
-    /// What it wants to know of.
+    /// Event filter.
     pub select: Select,
-    /// The program is killed after this time.
+    /// Agent timeout, after which it is killed.
     pub timeout_ms: u64,
-    /// How it wants to read times.
+    /// Format of the timestamp passed to the agent.
     pub timestamp_format: String,
-    /// Its parameters.
+    /// Agent parameters.
     pub env: Vec<(String, String)>,
 }
 
-/// What an alert is about.
+/// Event filter of an alert.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Select {
     nodes: bool,
     fencing: bool,
     resources: bool,
-    /// None: no attributes. No names: all of them.
+    /// Selected attribute names. `None` selects no attributes; an empty list selects all.
     attributes: Option<Vec<String>>,
 }
 
 impl Select {
-    /// Whether it is about this.
+    /// Whether the filter matches the event.
     pub fn wants(&self, what: &What) -> bool {
         match what {
             What::Node { .. } => self.nodes,
@@ -90,7 +91,7 @@ struct Meta {
 }
 
 impl Meta {
-    /// What is not said here is as it is in `self`.
+    /// Overrides `self` with the meta attributes of `element`.
     fn with(&self, element: &Element, sets: &SetsAt) -> Self {
         let said = sets.values(element, "meta_attributes");
         let timeout = said.get("timeout").map(|text| {
@@ -107,7 +108,7 @@ impl Meta {
     }
 }
 
-/// Parameters of the first set; those given later replace those before.
+/// Merges the first instance attribute set into `env`, replacing existing values.
 fn parameters(of: &Element, sets: &SetsAt, env: &mut Vec<(String, String)>) {
     for (name, value) in sets.first(of, "instance_attributes") {
         env.retain(|(known, _)| *known != name);
@@ -115,7 +116,7 @@ fn parameters(of: &Element, sets: &SetsAt, env: &mut Vec<(String, String)>) {
     }
 }
 
-/// Everybody who is called at this moment.
+/// Returns the receivers enabled at time `at`.
 pub fn receivers(cib: &Cib, at: &Moment) -> Vec<Receiver> {
     let Some(alerts) = cib.section("alerts") else {
         return Vec::new();

@@ -1,9 +1,10 @@
-//! What an alert agent is told, as environment variables. // rules/cluster §17.3
+//! Environment variables passed to alert agents. // rules/cluster §17.3
 
 use super::config::Receiver;
 use super::vocab::{Happened, Moment, What};
 
-/// The environment of one call: parameters first, so that none of them hides what happened.
+/// Builds the environment of one call. Parameters come first so that they cannot override event
+/// variables.
 pub(super) fn of(receiver: &Receiver, event: &Happened, sequence: u64) -> Vec<(String, String)> {
     let micros = event.at.timestamp().as_microsecond();
     let mut told = vec![
@@ -65,7 +66,8 @@ pub(super) fn of(receiver: &Receiver, event: &Happened, sequence: u64) -> Vec<(S
     receiver.env.iter().cloned().chain(told).collect()
 }
 
-/// A moment in the wanted format: that of `date`, with `%N` for a fraction of as many digits as its width says.
+/// Formats a timestamp like `date`. `%N` is the fractional second; its width gives the number of
+/// digits.
 pub(super) fn timestamp(at: &Moment, format: &str) -> String {
     let nanos = format!("{:09}", at.subsec_nanosecond());
     let mut plain = String::new();
@@ -79,7 +81,7 @@ pub(super) fn timestamp(at: &Moment, format: &str) -> String {
             plain.push_str(&nanos[..width]);
             rest = &rest[digits + 2..];
         } else {
-            // Another conversion, or `%%`: whoever formats the rest reads it whole.
+            // Pass other conversions and `%%` intact to `strtime`.
             let end = rest.char_indices().nth(2).map_or(rest.len(), |(at, _)| at);
             plain.push_str(&rest[..end]);
             rest = &rest[end..];

@@ -1,5 +1,5 @@
-//! Who is called when. Each receiver hears of one thing at a time, in the order in which they happened; receivers do
-//! not wait for each other.
+//! Alert dispatch state machine. Each receiver gets one event at a time, in order; receivers do not
+//! block each other.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,32 +8,33 @@ use super::environment;
 use super::vocab::{Call, Effect, Event, Happened};
 use crate::cib::Cib;
 
-/// Calls that wait for one receiver. Full, the oldest is dropped: the newest say how things are.
+/// Maximum queued calls per receiver. On overflow the oldest is dropped, since the newest reflect
+/// the current state.
 const QUEUE: usize = 200;
 
-/// The alerts of one node.
+/// Alert dispatcher of one node.
 #[derive(Debug, Default)]
 pub struct Machine {
     cib: Option<Cib>,
-    /// Receivers whose agent runs, and what waits for its end.
+    /// Receivers with a running agent, and their queued calls.
     running: BTreeMap<String, VecDeque<Call>>,
-    /// The longest time limit that calls of those receivers were given.
+    /// Longest call timeout of each running receiver.
     timeouts: BTreeMap<String, u64>,
     sequence: u64,
 }
 
 impl Machine {
-    /// The longest time limit of what runs and of what waits.
+    /// Returns the longest timeout of all running and queued calls.
     pub fn longest_timeout_ms(&self) -> u64 {
         self.timeouts.values().copied().max().unwrap_or(0)
     }
 
-    /// No agent runs, and none waits.
+    /// Whether no call is running or queued.
     pub fn is_idle(&self) -> bool {
         self.running.is_empty()
     }
 
-    /// What follows from one event.
+    /// Handles one event.
     pub fn step(&mut self, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Configured(cib) => self.cib = Some(cib),

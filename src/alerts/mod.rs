@@ -1,7 +1,10 @@
-//! Alerts tell the outside what happens in the cluster, by programs that the CIB names.
-//! Enters: the CIB's alerts, and what happened: to nodes, fencing, resources and attributes.
-//! Leaves: `Effect::Run` for an alert agent with its environment, ends of runs for the log.
-//! May touch: nothing itself; `shell` runs agents through `crate::process`.
+//! Alerts: reports cluster events by running the agents configured in the CIB.
+//!
+//! Inputs: alert configuration from the CIB; node, fencing, resource and attribute events.
+//!
+//! Outputs: `Effect::Run` with an agent and its environment; agent results for the log.
+//!
+//! Side effects: none, except that `shell` runs agents through `crate::process`.
 
 mod vocab;
 

@@ -1,4 +1,4 @@
-//! Runs alert agents: one loop that feeds the machine, and a task per running agent.
+//! Alert driver: one loop that feeds the state machine, and one task per running agent.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,23 +12,23 @@ use crate::process::{self, How, Spec};
 use super::machine::Machine;
 use super::vocab::{Call, Effect, Event, Happened};
 
-/// What alerts need to begin.
+/// Configuration of the alert driver.
 #[derive(Debug, Clone, Default)]
 pub struct Config {
-    /// What every agent finds in its environment.
+    /// Base environment of every agent.
     pub env: Vec<(String, String)>,
-    /// User and group of agents, and their home; those of the daemon if none. // rules/cluster §17.2
+    /// Account that agents run as; the daemon's if `None`. // rules/cluster §17.2
     pub user: Option<User>,
-    /// The agents that came with us, which only the daemon's user can reach.
+    /// Directory of the bundled agents, accessible only to the daemon's user.
     pub own: PathBuf,
-    /// Where a file says that an agent runs.
+    /// Directory in which running agents are registered.
     pub register: Option<PathBuf>,
 }
 
-/// As whom agents run.
+/// Account that alert agents run as.
 #[derive(Debug, Clone)]
 pub struct User {
-    /// User and group.
+    /// User ID and group ID.
     pub ids: (u32, u32),
     /// `HOME`.
     pub home: PathBuf,
@@ -36,10 +36,10 @@ pub struct User {
     pub name: String,
 }
 
-/// Events that wait for the loop. Full, what happened is not told: nothing waits for alerts.
+/// Event queue capacity. Events are dropped when it is full, so alerts never block the sender.
 const QUEUE: usize = 4096;
 
-/// At the end, this much longer than the longest time limit is waited. // rules/cluster §17.2
+/// Grace period at shutdown, added to the longest agent timeout. // rules/cluster §17.2
 const PATIENCE: Duration = Duration::from_secs(5);
 
 enum Ask {
@@ -47,7 +47,7 @@ enum Ask {
     Finish(oneshot::Sender<()>),
 }
 
-/// The way to running alerts. They end when all handles are gone.
+/// Handle to the alert driver, which exits when all handles are dropped.
 #[derive(Debug, Clone)]
 pub struct Handle {
     events: mpsc::Sender<Event>,
@@ -64,13 +64,13 @@ impl std::fmt::Debug for Ask {
 }
 
 impl Handle {
-    /// The configuration changed.
+    /// Updates the alert configuration.
     pub fn configured(&self, cib: Cib) {
-        // A closed channel means that the daemon is going down.
+        // A closed channel means that the daemon is shutting down.
         let _ = self.asks.send(Ask::Configured(cib));
     }
 
-    /// Something happened.
+    /// Queues an event for alerting.
     pub fn happened(&self, event: Happened) {
         if let Err(mpsc::error::TrySendError::Full(_)) =
             self.events.try_send(Event::Happened(event))
@@ -79,7 +79,7 @@ impl Handle {
         }
     }
 
-    /// Waits for running agents, and for those that wait. What takes longer than any time limit allows is killed.
+    /// Waits for running and queued calls. Kills agents that outlast the longest timeout.
     pub async fn finish(&self) {
         let (done, finished) = oneshot::channel();
         let _ = self.asks.send(Ask::Finish(done));
@@ -87,7 +87,7 @@ impl Handle {
     }
 }
 
-/// Starts them. Agents that a daemon before this one left running are killed.
+/// Starts the alert driver and kills agents left running by a previous daemon.
 pub fn start(config: Config) -> Handle {
     if let Some(register) = &config.register {
         if let Err(e) = std::fs::create_dir_all(register) {
@@ -169,7 +169,7 @@ impl Shell {
             let receiver = call.receiver.clone();
             let stopped = async move {
                 if stop.wait_for(|stop| *stop).await.is_err() {
-                    // The loop is gone: what it started has its time limit.
+                    // The loop has exited; the agent's own timeout still applies.
                     std::future::pending().await
                 }
             };
@@ -198,7 +198,7 @@ impl Shell {
     }
 }
 
-/// Runs one agent to its end. What goes wrong is for the log alone. // rules/cluster §17.2
+/// Runs one agent to completion. Failures are only logged. // rules/cluster §17.2
 async fn call_agent(config: &Config, call: Call, stop: impl Future<Output = ()>) {
     let ended = process::run(spec(config, &call), stop).await;
     let why = match ended.how {
@@ -233,7 +233,7 @@ fn spec(config: &Config, call: &Call) -> Spec {
     spec
 }
 
-/// Whether an agent is one of ours, and not a way out of their directory.
+/// Whether `path` is directly inside the bundled agent directory (no path traversal).
 fn is_own(config: &Config, path: &Path) -> bool {
     path.parent() == Some(config.own.as_path())
 }
@@ -245,7 +245,8 @@ mod tests {
     use crate::cib::Cib;
     use crate::xml::Limits;
 
-    /// A real script, its real environment, in order; one that hangs is killed and the next one runs.
+    /// Runs a real script and checks order and environment. A hung call is killed and the next one
+    /// runs.
     #[tokio::test]
     async fn agents_run_in_order_with_their_environment() {
         use std::os::unix::fs::PermissionsExt;
@@ -285,7 +286,7 @@ mod tests {
                 },
             });
         }
-        // Also when nobody waits any more: what was told is carried out to its end.
+        // Calls that are already queued still complete at shutdown.
         alerts.finish().await;
         let expected = "r start ok a b\nr start not running a b\n";
         assert_eq!(std::fs::read_to_string(&seen).unwrap(), expected);
@@ -293,7 +294,7 @@ mod tests {
 
     // rules/cluster §17.2
     #[test]
-    fn agents_of_others_run_as_the_user_for_that() {
+    fn third_party_agents_run_as_configured_user() {
         let config = Config {
             user: Some(User {
                 ids: (1, 2),

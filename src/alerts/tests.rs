@@ -1,4 +1,4 @@
-//! These events, then these effects.
+//! Tests of the alert state machine.
 
 use super::*;
 use crate::alerts::{What, receivers};
@@ -68,7 +68,7 @@ fn attribute(name: &str) -> What {
 
 // rules/cluster §17.1
 #[test]
-fn receivers_hear_of_what_they_selected() {
+fn receivers_get_only_selected_events() {
     let fencing = What::Fencing {
         task: "reboot".into(),
         desc: "done".into(),
@@ -87,7 +87,7 @@ fn receivers_hear_of_what_they_selected() {
 
 // rules/cluster §17.3
 #[test]
-fn the_environment_says_what_happened() {
+fn environment_describes_event() {
     let effects = step(&mut machine(), happened(node()));
     let Some(Effect::Run(call)) = effects.get(1) else {
         panic!("{effects:?}");
@@ -128,7 +128,7 @@ fn the_environment_says_what_happened() {
 }
 
 #[test]
-fn rules_count_at_the_moment_of_the_event() {
+fn rules_are_evaluated_at_event_time() {
     const CIB: &str = r#"<cib><configuration><alerts><alert id="night" path="/a">
       <meta_attributes id="m" score="1"><rule id="r"><date_expression id="d" operation="date_spec">
         <date_spec id="s" hours="8-17"/></date_expression></rule>
@@ -141,7 +141,7 @@ fn rules_count_at_the_moment_of_the_event() {
     for (at, expected) in [
         ("2024-05-06T07:59:59[UTC]", Some("6")),
         ("2024-05-06T08:00:00[UTC]", None),
-        // Eight in the morning is that of the machine's time zone.
+        // Hours are evaluated in the node's time zone.
         ("2024-05-06T08:00:00-05:00[-05:00]", None),
         ("2024-05-06T07:00:00-05:00[-05:00]", Some("6")),
         ("2024-05-07T18:00:00[UTC]", Some("")),
@@ -153,7 +153,7 @@ fn rules_count_at_the_moment_of_the_event() {
 }
 
 #[test]
-fn a_receiver_hears_of_one_thing_at_a_time_and_of_the_newest() {
+fn calls_are_serialized_and_overflow_drops_oldest() {
     let mut machine = machine();
     step(&mut machine, happened(attribute("ping")));
     for _ in 0..QUEUE {
@@ -172,6 +172,6 @@ fn a_receiver_hears_of_one_thing_at_a_time_and_of_the_newest() {
     }
     let expected: Vec<String> = (3..=QUEUE + 2).map(|n| n.to_string()).collect();
     assert_eq!(sequences, expected);
-    // Nothing runs any more, so the next call does at once.
+    // The receiver is idle, so the next call runs immediately.
     assert_eq!(called(&step(&mut machine, happened(node()))).len(), 2);
 }

@@ -1,75 +1,75 @@
-//! The words of alerts.
+//! Alert types.
 
 use std::path::PathBuf;
 
 use crate::cib::Cib;
 use crate::terms::NodeName;
 
-/// When something happened: the wall clock of this node, with its time zone.
+/// Event time: this node's wall clock and time zone.
 pub type Moment = jiff::Zoned;
 
-/// Something that somebody may want to know of.
+/// A cluster event that may trigger alerts.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Happened {
-    /// When.
+    /// Time of the event.
     pub at: Moment,
-    /// Where; of fencing, the target.
+    /// Node of the event; for fencing, the target.
     pub node: NodeName,
-    /// What.
+    /// Event details.
     pub what: What,
 }
 
-/// What happened. // rules/cluster §17.2
+/// Kind and details of an event. // rules/cluster §17.2
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum What {
-    /// A node came or went.
+    /// A node joined or left.
     Node {
-        /// Its number; 0 for remote nodes.
+        /// Node ID; 0 for remote nodes.
         id: u32,
         /// `member` or `lost`.
         state: &'static str,
     },
-    /// Fencing has ended.
+    /// A fencing operation completed.
     Fencing {
-        /// What was asked for.
+        /// Requested fencing action.
         task: String,
-        /// Who did it for whom, and what came of it.
+        /// Description: executing node, requester and result.
         desc: String,
-        /// 0, or something else for a failure.
+        /// 0 on success, nonzero on failure.
         rc: i32,
     },
-    /// An action of a resource has ended.
+    /// A resource action completed.
     Resource {
-        /// The resource.
+        /// Resource ID.
         rsc: String,
-        /// The action.
+        /// Action name.
         task: String,
-        /// Of recurring ones.
+        /// Interval of a recurring action.
         interval_ms: u64,
-        /// What should have come of it.
+        /// Expected return code.
         target_rc: i32,
-        /// What came of it.
+        /// Actual return code.
         rc: i32,
-        /// How the execution itself went.
+        /// Execution status.
         status: i32,
-        /// How long it ran.
+        /// Execution time.
         exec_ms: u64,
-        /// The result in words.
+        /// Human-readable result.
         desc: String,
     },
     /// A transient attribute was written.
     Attribute {
-        /// Number of the node; 0 for remote nodes.
+        /// Node ID; 0 for remote nodes.
         id: u32,
-        /// The attribute.
+        /// Attribute name.
         name: String,
-        /// Empty when it was deleted.
+        /// New value; empty if deleted.
         value: String,
     },
 }
 
 impl What {
-    /// The word for it.
+    /// Returns the value of `CRM_alert_kind`.
     pub fn kind(&self) -> &'static str {
         match self {
             What::Node { .. } => "node",
@@ -83,32 +83,32 @@ impl What {
 /// One run of an alert agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call {
-    /// Alert and recipient, by their ids: calls of the same one run one after the other.
+    /// Alert ID and recipient ID. Calls to the same receiver run sequentially.
     pub receiver: String,
-    /// The program.
+    /// Path of the alert agent.
     pub path: PathBuf,
-    /// What it is told.
+    /// Agent environment.
     pub env: Vec<(String, String)>,
-    /// It is killed after this time.
+    /// Agent timeout, after which it is killed.
     pub timeout_ms: u64,
 }
 
-/// What the machine hears.
+/// Input to the state machine.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// The configuration is now this.
+    /// The configuration changed.
     Configured(Cib),
-    /// Something happened.
+    /// A cluster event occurred.
     Happened(Happened),
-    /// The running call of this receiver has ended.
+    /// This receiver's running call completed.
     Ended(String),
 }
 
-/// What is to be done.
+/// Output of the state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Run an agent; ends as [`Event::Ended`].
+    /// Run an agent; completion is reported as [`Event::Ended`].
     Run(Call),
-    /// This receiver is so slow that its oldest waiting call was dropped.
+    /// This receiver's queue overflowed and its oldest call was dropped.
     Dropped(String),
 }
