@@ -1,14 +1,16 @@
-//! The attribute manager of one node. All nodes hold all values. A value carries the stamp of its last change, and of
-//! two changes the greater stamp wins wherever they meet, so nobody has to order them: not a leader, not a log.
+//! Attribute manager of one node. Every node holds all values. Each value carries the stamp of its
+//! last change and the greater stamp wins (last writer wins), so no leader or log has to order
+//! changes.
 //!
 //! ```text
-//!   tool ──► this node ──► every other node        (cells; sent again until they arrive)
+//!   tool ──► this node ──► every other node        (cells; resent until delivered)
 //!                 └── the writer, once the dampening has passed ──► CIB
 //! ```
 //!
-//! Who tells whom after a cut: each node its own values, everybody those of remote nodes. What a node says of itself
-//! is therefore never old news, and nobody else can bring back the values of a node that has left. The writer compares
-//! what it knows with what the CIB says, so a new writer, a lost write and a foreign change are one case.
+//! After a partition, each node resends its own values and those of remote nodes. A node's report
+//! about itself is therefore never stale, and no peer can resurrect the values of a node that has
+//! left. The writer reconciles its state with the CIB, which handles a new writer, a lost write and
+//! an external change in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,34 +27,34 @@ use super::vocab::{
 };
 use super::writer::{Seen, Writer};
 
-/// Time as the shell brings it.
+/// Current time, supplied by the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
-    /// For dampening and limits.
+    /// Monotonic time, for dampening and timeouts.
     pub mono: Mono,
     /// Milliseconds since 1970, for stamps.
     pub wall_ms: u64,
 }
 
-/// What is known of one attribute.
+/// State of one attribute.
 #[derive(Debug, Default)]
 pub(super) struct Attribute {
     pub(super) kind: Kind,
     pub(super) values: BTreeMap<NodeName, (Option<String>, Stamp)>,
-    /// It is not written before.
+    /// Earliest time of the next CIB write.
     pub(super) due: Option<Mono>,
 }
 
-/// One value: attribute and node; without a node, the attribute's kind alone.
+/// Attribute name and node of a value. Without a node, refers only to the attribute's `Kind`.
 pub(super) type Key = (String, Option<NodeName>);
 
-/// What another node has not been told yet.
+/// Updates not yet sent to a peer.
 #[derive(Debug, Default)]
 struct Outbox {
     keys: BTreeSet<Key>,
     want: bool,
     refresh: bool,
-    /// A message is under way with this.
+    /// The message in flight.
     sending: Option<Message>,
     again: Option<Mono>,
 }
@@ -63,7 +65,7 @@ impl Outbox {
     }
 }
 
-/// A tool that waits for its answer.
+/// A client request awaiting its response.
 #[derive(Debug)]
 struct Waiting {
     ticket: Ticket,
@@ -81,35 +83,35 @@ pub struct Machine {
     clock: u64,
     pub(super) attributes: BTreeMap<String, Attribute>,
     members: BTreeMap<NodeId, NodeName>,
-    /// Members that the status says nothing of: they may write, so they are told everything.
+    /// Members without a status entry. They may become the writer, so they receive all updates.
     witnesses: BTreeSet<NodeId>,
     online: BTreeSet<NodeId>,
-    /// The lives of other nodes, as they told.
+    /// Incarnation last reported by each peer.
     lives: BTreeMap<NodeId, u64>,
     outboxes: BTreeMap<NodeId, Outbox>,
-    /// In which life each remote node is, and when it was last fenced.
+    /// Incarnation and last fencing time of each remote node.
     remotes: BTreeMap<NodeName, (String, String)>,
     waiting: Vec<Waiting>,
-    /// What this node says of itself as soon as it has joined.
+    /// Attributes that this node sets on itself once it has joined.
     own: Vec<(String, String)>,
-    /// Writes for which a tool waits, and what they write.
+    /// Direct CIB writes in flight, with the waiting client and the attribute name.
     direct: BTreeMap<WriteId, (Ticket, String)>,
     pub(super) cib: Cib,
     pub(super) seen: Seen,
     pub(super) writer: Writer,
 }
 
-/// Between two attempts to tell a node, in milliseconds.
+/// Interval between send attempts to a peer, in milliseconds.
 const AGAIN_MS: u64 = 500;
 
-/// A tool is answered after this time, in milliseconds, whatever became of the CIB.
+/// Maximum wait before responding to a client, even if the CIB write is pending, in milliseconds.
 const PATIENCE_MS: u64 = 10_000;
 
-/// Cells of one message: the rest follows in the next one.
+/// Maximum cells per message; the rest go in the next one.
 const MOST_CELLS: usize = 2_000;
 
 impl Machine {
-    /// A manager that knows nothing yet.
+    /// Creates an empty attribute manager.
     pub fn new(me: NodeId, name: NodeName, now: Now) -> Self {
         Self {
             me,
@@ -132,14 +134,15 @@ impl Machine {
         }
     }
 
-    /// The same with a value that this node has as soon as it has joined. Before that, the status must not speak of it.
+    /// Adds an attribute to set once this node has joined. The status section must not mention the
+    /// node earlier.
     #[must_use]
     pub fn announcing(mut self, name: &str, value: &str) -> Self {
         self.own.push((name.to_owned(), value.to_owned()));
         self
     }
 
-    /// When something is to be done although nothing happens.
+    /// Returns the next timer deadline.
     pub fn next_wake(&self) -> Option<Mono> {
         let dues = self.attributes.values().filter_map(|a| a.due);
         let sends = self.outboxes.values().filter_map(|o| o.again);
@@ -150,7 +153,7 @@ impl Machine {
             .min()
     }
 
-    /// What follows from one event.
+    /// Handles one event.
     pub fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         self.clock = self.clock.max(now.wall_ms);
         match event {
@@ -173,7 +176,7 @@ impl Machine {
             }
             Event::Writer(writes) => {
                 if writes && !self.writer.writes {
-                    // Whatever waited for the writer before has waited long enough.
+                    // Skip the remaining dampening of changes that waited for the previous writer.
                     self.all_due();
                 }
                 self.writer.writes = writes;
@@ -226,7 +229,8 @@ impl Machine {
         }
     }
 
-    /// Takes over this node's values from before a reload. Their kind has no stamp, so the dampening that other nodes know wins.
+    /// Restores this node's values after a reload. Their `Kind` has no stamp, so the dampening
+    /// known to peers wins.
     fn restore(&mut self, now: Now, cib: &Cib) {
         let mut before = Seen::default();
         before.look(cib);
@@ -295,7 +299,7 @@ impl Machine {
             .chain(self.seen.hosts_of(name))
             .filter(|h| all || **h == host)
             .collect();
-        // What is known in memory is newer than what the CIB says.
+        // The in-memory value is newer than the one in the CIB.
         let value = |host: &NodeName| {
             let held = known.and_then(|a| a.values.get(host));
             held.map(|(value, _)| value.clone().unwrap_or_default())
@@ -342,7 +346,7 @@ impl Machine {
         for name in &names {
             if !private && !self.is_held(name, &place) {
                 let mut command = attribute::set(&place, set_id.as_deref(), name, value.as_deref());
-                // `value++` is counted where the write is applied.
+                // `value++` is evaluated when the write is applied.
                 command.flags.score = true;
                 command.flags.from_zero = true;
                 commands.push(command);
@@ -386,7 +390,8 @@ impl Machine {
         });
     }
 
-    /// Failures are counted in the CIB itself, by the writes of executors, and a node that is not there holds nothing.
+    /// Whether the value is held in memory. Fail counts are not (executors update them directly in
+    /// the CIB), nor are values of offline nodes.
     fn is_held(&self, name: &str, place: &Place) -> bool {
         if name.starts_with("fail-count-") || name.starts_with("last-failure-") {
             return false;
@@ -395,7 +400,7 @@ impl Machine {
         member.is_none_or(|id| self.online.contains(&id))
     }
 
-    /// The node that is meant, spelt as the cluster spells it.
+    /// Resolves the target node to its canonical name.
     fn host(&self, node: Option<NodeName>) -> NodeName {
         let Some(node) = node.filter(|n| !matches!(n.as_str(), "" | "auto" | "localhost")) else {
             return self.name.clone();
@@ -409,7 +414,7 @@ impl Machine {
         found.map(|(id, _)| *id)
     }
 
-    /// Where a node's values are in the CIB; none if there is no such node.
+    /// Returns the CIB location of a node's values, or `None` for an unknown node.
     pub(super) fn place(&self, host: &NodeName) -> Option<Place> {
         if let Some(id) = self.member(host) {
             return Some(Place::new(id, host.clone()));
@@ -457,7 +462,7 @@ impl Machine {
             .collect()
     }
 
-    /// The value in force: in memory, or else in the CIB.
+    /// Returns the effective value: from memory, or else from the CIB.
     fn value_of(&self, name: &str, host: &NodeName) -> Option<String> {
         let held = self.attributes.get(name).and_then(|a| a.values.get(host));
         match held {
@@ -480,7 +485,7 @@ impl Machine {
         self.attributes.insert(name.to_owned(), attribute);
     }
 
-    /// A changed dampening is written, and what waited with it. // rules/cluster §15.3
+    /// Changes the dampening, which also flushes pending values. // rules/cluster §15.3
     fn dampen(&mut self, name: &str, dampening_ms: u64) {
         let stamp = self.stamp();
         let Some(attribute) = self.attributes.get_mut(name) else {
@@ -516,7 +521,7 @@ impl Machine {
         attribute.due = (dampening_ms > 0).then(|| now.mono.plus(dampening_ms));
     }
 
-    // Between nodes.
+    // Replication between nodes.
 
     fn tell_all(&mut self, key: Key) {
         for outbox in self.outboxes.values_mut() {
@@ -524,7 +529,8 @@ impl Machine {
         }
     }
 
-    /// What this node alone can tell: its own values, and those of nodes that have no manager.
+    /// Returns the keys that this node must send: its own values and those of nodes without an
+    /// attribute manager.
     fn own_keys(&self) -> BTreeSet<Key> {
         let mut keys = BTreeSet::new();
         for (name, attribute) in &self.attributes {
@@ -537,7 +543,7 @@ impl Machine {
         keys
     }
 
-    /// Nodes that came are told, those that left are forgotten. // rules/cluster §15.5
+    /// Syncs with nodes that joined and drops the values of nodes that left. // rules/cluster §15.5
     fn review_online(&mut self) {
         let active: BTreeSet<String> = NodeState::all(&self.cib)
             .into_iter()
@@ -568,8 +574,8 @@ impl Machine {
         }
     }
 
-    /// A remote node that was fenced, or runs in a new life, has none of the values of before. It has no manager which could
-    /// say so, so the writer does. // rules/cluster §15.5
+    /// Clears the values of remote nodes that were fenced or have a new incarnation. They have no
+    /// attribute manager, so the writer does this for them. // rules/cluster §15.5
     fn review_remotes(&mut self, now: Now) {
         let states = self.cib.status().into_iter();
         let states = states.flat_map(|status| status.children_named("node_state"));
@@ -612,14 +618,14 @@ impl Machine {
     }
 
     fn told(&mut self, now: Now, from: NodeId, message: Message) {
-        // The first word of a new life: values of the life before are nobody's.
+        // First message from a new incarnation: drop the values of the previous one.
         let before = self.lives.insert(from, message.born);
         if before.is_some_and(|born| born != message.born)
             && let Some(name) = self.members.get(&from).cloned()
         {
             self.drop_values(&name);
         }
-        // One that is not seen here yet is told all the same as soon as it is.
+        // A peer not yet seen as online gets the values as soon as it is.
         if message.want && self.online.contains(&from) {
             let keys = self.own_keys();
             self.outboxes.entry(from).or_default().keys.extend(keys);
@@ -709,7 +715,7 @@ impl Machine {
         outbox.again = Some(now.mono.plus(AGAIN_MS));
     }
 
-    // Tools that wait.
+    // Waiting clients.
 
     fn answer_waiting(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let waiting = std::mem::take(&mut self.waiting);
@@ -727,7 +733,7 @@ impl Machine {
         }
     }
 
-    /// In the CIB, or not to be expected there soon.
+    /// Whether the value is in the CIB or is not going to be written soon.
     fn is_settled(&self, (name, host): &Key, now: Mono) -> bool {
         let (Some(attribute), Some(host)) = (self.attributes.get(name), host) else {
             return true;

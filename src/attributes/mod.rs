@@ -1,7 +1,11 @@
-//! Transient attributes of nodes: known on every node at once, written to the CIB when their dampening has passed.
-//! Enters: `Request`s of tools, `Message`s of other nodes, the CIB as it changes, who writes.
-//! Leaves: `Effect::Send` for other nodes, `Effect::Write` for the CIB, `Effect::Answer` for tools.
-//! May touch: nothing itself; `shell` keeps time.
+//! Transient node attributes: replicated to every node immediately and written to the CIB after
+//! dampening.
+//!
+//! Inputs: client `Request`s, peer `Message`s, CIB updates, changes of the writer.
+//!
+//! Outputs: `Effect::Send` to peers, `Effect::Write` to the CIB, `Effect::Answer` to clients.
+//!
+//! Side effects: none, except that `shell` reads the clock.
 
 mod vocab;
 
@@ -17,5 +21,5 @@ pub use vocab::{
     Which, WriteId,
 };
 
-/// The name under which rpc carries our requests and messages.
+/// RPC service name for attribute requests and messages.
 pub const NAME: &str = "attributes";

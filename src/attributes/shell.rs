@@ -1,4 +1,5 @@
-//! The attribute manager's clock: one loop that feeds the machine. Everything it wants goes to the daemon.
+//! Attribute manager driver: one loop that feeds events and time to the state machine and forwards
+//! effects to the daemon.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use crate::terms::{FEATURE_SET, NodeId, NodeName};
 use super::machine::{Machine, Now};
 use super::vocab::{Answer, Effect, Event, Request, Ticket};
 
-/// Events that wait for the loop. Full, the sender waits.
+/// Event queue capacity. Senders wait when it is full.
 const QUEUE: usize = 1024;
 
 enum Input {
@@ -21,28 +22,28 @@ enum Input {
     Ask(Request, oneshot::Sender<Answer>),
 }
 
-/// The way to a running attribute manager. It ends when all handles are gone.
+/// Handle to the attribute manager, which exits when all handles are dropped.
 #[derive(Clone)]
 pub struct Handle {
     inputs: mpsc::Sender<Input>,
 }
 
 impl Handle {
-    /// How many events wait for it.
+    /// Returns the number of queued events.
     pub fn waiting(&self) -> usize {
         self.inputs.max_capacity() - self.inputs.capacity()
     }
 
-    /// Tells it something; waits while its queue is full.
+    /// Sends an event, waiting while the queue is full.
     pub async fn send(&self, event: Event) {
         if self.inputs.capacity() == 0 {
             counts::QUEUE_FULL.add(["attributes"]);
         }
-        // A closed channel means that the daemon is going down.
+        // A closed channel means that the daemon is shutting down.
         let _ = self.inputs.send(Input::Event(event)).await;
     }
 
-    /// Asks for a tool; none if the daemon is going down.
+    /// Submits a client request. Returns `None` if the daemon is shutting down.
     pub async fn ask(&self, request: Request) -> Option<Answer> {
         let (answer, answered) = oneshot::channel();
         self.inputs.send(Input::Ask(request, answer)).await.ok()?;
@@ -50,9 +51,9 @@ impl Handle {
     }
 }
 
-/// Starts it. What it wants from the daemon comes out of the receiver, which has no bound of its own: it holds one
-/// message per node and one write per attribute, and the loop must not wait for the daemon while the daemon waits for
-/// the loop.
+/// Starts the attribute manager and returns its effect channel. The channel is unbounded so that
+/// the loop and the daemon cannot deadlock; it holds at most one message per node and one write per
+/// attribute.
 pub fn start(me: NodeId, name: NodeName) -> (Handle, mpsc::UnboundedReceiver<Effect>) {
     let (inputs, inbox) = mpsc::channel(QUEUE);
     let (out, outbox) = mpsc::unbounded_channel();
@@ -97,11 +98,11 @@ async fn run(
         for effect in effects {
             if let Effect::Answer(ticket, answer) = effect {
                 if let Some(tool) = tools.remove(&ticket) {
-                    // A tool that is gone needs no answer.
+                    // The client may have disconnected.
                     let _ = tool.send(answer);
                 }
             } else {
-                // A closed channel means that the daemon is going down.
+                // A closed channel means that the daemon is shutting down.
                 let _ = out.send(effect);
             }
         }

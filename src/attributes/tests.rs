@@ -1,4 +1,4 @@
-//! These events, then these effects.
+//! Tests of the attribute state machine.
 
 use super::*;
 use crate::cib::status::node_state::Membership;
@@ -122,7 +122,7 @@ fn cib(online: &[u32]) -> Cib {
 }
 
 #[test]
-fn a_value_is_written_then_answered() {
+fn update_is_acknowledged_after_write() {
     let mut node = Node::writer(1);
     let written = writes(&node.set("a", Some("1")));
     let [(id, command)] = written.as_slice() else {
@@ -145,12 +145,12 @@ fn a_value_is_written_then_answered() {
             Effect::Answer(1, Answer::Done)
         ]
     );
-    // The same again is not written.
+    // An unchanged value is not written again.
     assert_eq!(node.set("a", Some("1")), [Effect::Answer(1, Answer::Done)]);
 }
 
 #[test]
-fn nobody_but_the_writer_writes_and_a_new_writer_writes_all() {
+fn only_writer_writes_and_new_writer_flushes_all() {
     let mut node = Node::new(1);
     assert_eq!(node.set("a", Some("1")), []);
     let request = with(update("b", Some("2")), Some(60_000), false, false);
@@ -175,7 +175,7 @@ fn dampening_waits_for_further_changes() {
 }
 
 #[test]
-fn another_dampening_or_a_refresh_writes_at_once() {
+fn dampening_change_or_refresh_writes_immediately() {
     for event in [
         Request::Refresh,
         Request::Dampen {
@@ -202,7 +202,7 @@ fn another_dampening_or_a_refresh_writes_at_once() {
 }
 
 #[test]
-fn a_private_value_is_told_to_all_nodes_and_to_no_cib() {
+fn private_value_is_replicated_but_not_written() {
     let (mut one, mut two) = (Node::writer(1), Node::writer(2));
     one.step(Event::Cib(cib(&[1, 2])));
     one.step(Event::Sent(NodeId(2), true));
@@ -219,7 +219,7 @@ fn a_private_value_is_told_to_all_nodes_and_to_no_cib() {
 }
 
 #[test]
-fn the_newer_of_two_changes_wins_in_whatever_order_they_arrive() {
+fn newer_change_wins_regardless_of_arrival_order() {
     let cell = |value: &str, stamp| Cell {
         name: "a".into(),
         kind: Kind::default(),
@@ -243,7 +243,7 @@ fn the_newer_of_two_changes_wins_in_whatever_order_they_arrive() {
 }
 
 #[test]
-fn what_does_not_arrive_is_told_again() {
+fn undelivered_message_is_resent() {
     let mut node = Node::new(1);
     assert!(message(&node.step(Event::Cib(cib(&[1, 2])))).want);
     assert_eq!(node.set("a", Some("1")), []);
@@ -254,7 +254,7 @@ fn what_does_not_arrive_is_told_again() {
 }
 
 #[test]
-fn a_tool_may_wait_for_the_whole_cluster() {
+fn client_can_wait_for_all_nodes() {
     let mut node = Node::new(1);
     node.step(Event::Cib(cib(&[1, 2])));
     node.step(Event::Sent(NodeId(2), true));
@@ -270,7 +270,7 @@ fn a_tool_may_wait_for_the_whole_cluster() {
 
 // rules/cluster §15.5
 #[test]
-fn values_of_a_node_that_left_are_forgotten() {
+fn values_of_departed_node_are_dropped() {
     let (mut one, mut two) = (Node::writer(1), Node::new(2));
     for node in [&mut one, &mut two] {
         node.step(Event::Cib(cib(&[1, 2])));
@@ -283,7 +283,7 @@ fn values_of_a_node_that_left_are_forgotten() {
     assert_eq!(writes(&one.step(Event::Told(NodeId(2), told))).len(), 1);
     one.step(Event::Cib(cib(&[1])));
     assert_eq!(one.query("a", "n2"), None);
-    // It comes back with its own view of itself.
+    // The node rejoins and resends its own values.
     let hello = one.step(Event::Cib(cib(&[1, 2])));
     two.step(Event::Told(NodeId(1), message(&hello)));
     let again = message(&two.step(Event::Sent(NodeId(1), true)));
@@ -292,7 +292,7 @@ fn values_of_a_node_that_left_are_forgotten() {
 }
 
 #[test]
-fn a_new_life_of_a_node_ends_the_values_of_the_one_before() {
+fn new_incarnation_drops_previous_values() {
     let mut node = Node::new(1);
     node.step(Event::Cib(cib(&[1, 2])));
     let mut two = Node::new(2);
@@ -309,7 +309,7 @@ fn a_new_life_of_a_node_ends_the_values_of_the_one_before() {
 }
 
 #[test]
-fn what_somebody_else_removed_is_written_again() {
+fn externally_deleted_value_is_rewritten() {
     let mut node = Node::writer(1);
     let written = writes(&node.set("a", Some("1")));
     let with_value = apply(&cib(&[1]), &written[0].1).cib;
@@ -319,7 +319,7 @@ fn what_somebody_else_removed_is_written_again() {
 }
 
 #[test]
-fn a_failed_write_is_tried_again_and_one_is_under_way_at_a_time() {
+fn failed_write_is_retried_with_one_in_flight() {
     let mut node = Node::writer(1);
     let first = writes(&node.set("a", Some("1")));
     assert_eq!(writes(&node.set("a", Some("2"))), []);
@@ -331,7 +331,7 @@ fn a_failed_write_is_tried_again_and_one_is_under_way_at_a_time() {
 }
 
 #[test]
-fn counts_follow_from_the_old_value_and_patterns_find_what_exists() {
+fn increments_use_old_value_and_patterns_match_existing_names() {
     let mut node = Node::new(1);
     for name in ["ping-a", "ping-b", "other"] {
         node.set(name, Some("3"));
@@ -351,7 +351,7 @@ fn counts_follow_from_the_old_value_and_patterns_find_what_exists() {
 }
 
 #[test]
-fn fail_counts_are_counted_in_the_cib_and_never_held() {
+fn fail_counts_are_updated_directly_in_cib() {
     let mut node = Node::new(1);
     let effects = node.set("fail-count-r#start_0", Some("value++"));
     let written = writes(&effects);
@@ -371,7 +371,7 @@ fn fail_counts_are_counted_in_the_cib_and_never_held() {
 }
 
 #[test]
-fn a_node_that_does_not_exist_is_refused_by_name() {
+fn rejects_unknown_node() {
     let mut request = update("a", Some("1"));
     if let Request::Update { node, .. } = &mut request {
         *node = Some("nobody".into());
@@ -384,7 +384,7 @@ fn a_node_that_does_not_exist_is_refused_by_name() {
 }
 
 #[test]
-fn a_node_says_how_new_it_is_once_it_has_joined() {
+fn node_publishes_feature_set_after_joining() {
     let mut node = Node::writer(1);
     node.machine = std::mem::replace(
         &mut node.machine,
@@ -401,6 +401,6 @@ fn a_node_says_how_new_it_is_once_it_has_joined() {
     assert_eq!(attribute::get(&after, "1", "#feature-set"), Some("3.20.5"));
     node.step(Event::Written(*id, Ok(())));
     assert_eq!(writes(&node.step(Event::Cib(after.clone()))), []);
-    // A status that forgot it is told again.
+    // The value is rewritten if the status section loses it.
     assert_eq!(writes(&node.step(Event::Cib(joined))).len(), 1);
 }

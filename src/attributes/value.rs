@@ -1,8 +1,8 @@
-//! Values that follow from the old one: `value++` and `value+=N`, literally. // rules/cluster §15.2
+//! Relative updates, written literally as `value++` or `value+=N`. // rules/cluster §15.2
 
 use crate::terms::Score;
 
-/// The new value. What is no score counts as 0, and sums stop at infinity.
+/// Computes the new value. An invalid score counts as 0, and sums saturate at infinity.
 pub(super) fn computed(asked: &str, old: Option<&str>) -> String {
     let Some(change) = asked.strip_prefix("value") else {
         return asked.to_owned();
@@ -16,7 +16,7 @@ pub(super) fn computed(asked: &str, old: Option<&str>) -> String {
     (old + by).to_string()
 }
 
-/// Whether two values are the same one. // rules/cluster §15.3
+/// Whether two values are equal, ignoring case. // rules/cluster §15.3
 pub(super) fn same(a: Option<&str>, b: Option<&str>) -> bool {
     match (a, b) {
         (Some(a), Some(b)) => a.eq_ignore_ascii_case(b),
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_follow_from_the_old_one() {
+    fn increments_are_computed_from_old_value() {
         let rows = [
             ("value++", None, "1"),
             ("value++", Some("4"), "5"),

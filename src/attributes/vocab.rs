@@ -1,4 +1,5 @@
-//! The words of the attribute manager. Requests and messages travel as JSON, between neighbouring versions, too.
+//! Attribute manager types. Requests and messages are sent as JSON and must stay compatible between
+//! adjacent versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,86 +8,86 @@ use serde::{Deserialize, Serialize};
 use crate::cib::{Cib, Command};
 use crate::terms::{NodeId, NodeName};
 
-/// Which attributes a request is about.
+/// Selects the attributes of a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Which {
-    /// The one of this name.
+    /// The attribute with this name.
     Name(String),
-    /// Every known one whose name matches this regular expression.
+    /// All known attributes whose names match this regular expression.
     Pattern(String),
 }
 
-/// When a change is answered.
+/// When an update is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Wait {
-    /// When it can be read in the CIB; at once where it does not get there soon.
+    /// Once it is in the CIB, or immediately if no prompt write is expected.
     #[default]
     Written,
-    /// When this node knows it.
+    /// Once this node has applied it.
     Local,
-    /// When all nodes know it.
+    /// Once all nodes have received it.
     Cluster,
 }
 
-/// What a tool asks. // rules/cluster §15.2
+/// A client request. // rules/cluster §15.2
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    /// Set a value, or delete it.
+    /// Set or delete a value.
     Update {
-        /// Of what.
+        /// Attributes to update.
         which: Which,
-        /// Of which node; the one that is asked if none.
+        /// Target node; the local node if `None`.
         node: Option<NodeName>,
-        /// The value, or how it follows from the old one; deleted if none.
+        /// New value or increment; `None` deletes the value.
         value: Option<String>,
-        /// For an attribute that is new, or with `both`: how long a change waits.
+        /// Dampening delay. Applies to a new attribute, or with `both`.
         dampening_ms: Option<u64>,
-        /// Change the dampening of a known attribute, too.
+        /// Also change the dampening of an existing attribute.
         both: bool,
-        /// For an attribute that is new: the id of its set.
+        /// ID of the attribute set, for a new attribute.
         set_id: Option<String>,
-        /// For an attribute that is new: it never reaches the CIB.
+        /// For a new attribute: never write it to the CIB.
         private: bool,
-        /// When to answer.
+        /// When to acknowledge the update.
         wait: Wait,
     },
-    /// Change the dampening of a known attribute.
+    /// Change the dampening of an existing attribute.
     Dampen {
-        /// Of what.
+        /// Attributes to change.
         which: Which,
-        /// How long a change waits.
+        /// New dampening delay.
         dampening_ms: u64,
     },
     /// Read values.
     Query {
-        /// Of what.
+        /// Attribute name.
         name: String,
-        /// Of which node; the one that is asked if none.
+        /// Target node; the local node if `None`.
         node: Option<NodeName>,
-        /// Of all nodes.
+        /// Return the values of all nodes.
         all: bool,
     },
     /// Write all values now.
     Refresh,
     /// Delete all values of a node.
     Forget {
-        /// Which one.
+        /// Target node.
         node: NodeName,
     },
 }
 
-/// What became of a request.
+/// Response to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// Done.
+    /// The request succeeded.
     Done,
-    /// Nodes and values; one that was deleted is empty.
+    /// Values by node. A deleted value is empty.
     Values(Vec<(NodeName, String)>),
-    /// Not done.
+    /// The request was rejected.
     Refused(Refusal),
 }
 
-/// Why a request is not done.
+/// Reason for rejecting a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// There is no such attribute.
@@ -95,125 +96,125 @@ pub enum Refusal {
     /// There is no such node.
     #[error("`{0}` is not a node of this cluster; `crm node list` shows them")]
     UnknownNode(NodeName),
-    /// The pattern cannot be read.
+    /// The pattern is invalid.
     #[error("`{pattern}` is not a regular expression: {why}")]
     Pattern {
         /// The pattern.
         pattern: String,
-        /// What is wrong with it.
+        /// Parse error.
         why: String,
     },
-    /// It could not be written.
+    /// The CIB write failed.
     #[error("attribute {name} is known, but not in the CIB yet: {why}")]
     Unwritten {
-        /// Its name.
+        /// Attribute name.
         name: String,
-        /// What stands in the way.
+        /// Cause of the failure.
         why: String,
     },
 }
 
-/// Orders all changes of a value: of two, the greater one is the newer one.
+/// Logical timestamp that totally orders the changes of a value; greater is newer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub struct Stamp(pub u64, pub NodeId);
 
-/// What an attribute is, the same for all nodes.
+/// Settings of an attribute, shared by all nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Kind {
-    /// It never reaches the CIB.
+    /// Whether the attribute is kept out of the CIB.
     pub private: bool,
-    /// How long a change waits for further ones.
+    /// Delay before a change is written, to absorb further changes.
     pub dampening_ms: u64,
-    /// The id of its set in the CIB.
+    /// ID of the attribute set in the CIB.
     pub set_id: Option<String>,
-    /// When it was decided.
+    /// Stamp of the last change to these settings.
     pub stamp: Stamp,
 }
 
 /// The value of one attribute of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cell {
-    /// Of the attribute.
+    /// Attribute name.
     pub name: String,
-    /// What kind it is.
+    /// Attribute settings.
     pub kind: Kind,
-    /// Whose value; nothing if only the kind is told.
+    /// Node that the value belongs to; `None` if only the settings are sent.
     pub host: Option<NodeName>,
-    /// None when it was deleted.
+    /// The value; `None` if deleted.
     pub value: Option<String>,
-    /// When it was set.
+    /// Stamp of the last change.
     pub stamp: Stamp,
 }
 
-/// From the attribute manager of one node to that of another.
+/// Message between the attribute managers of two nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Message {
-    /// When the sender began: another life has other values.
+    /// Start time of the sender, which identifies its incarnation.
     pub born: u64,
-    /// The sender wants to know the receiver's own values.
+    /// Requests the receiver's own values.
     pub want: bool,
-    /// Waiting values are to be written now.
+    /// Requests that dampened values be written now.
     pub refresh: bool,
-    /// What changed.
+    /// Changed values.
     pub cells: Vec<Cell>,
 }
 
-/// A tool that waits.
+/// ID of a pending client request.
 pub type Ticket = u64;
 
-/// Numbers writes.
+/// ID of a CIB write.
 pub type WriteId = u64;
 
-/// What happened.
+/// Input to the state machine.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// A tool asks.
+    /// A client request.
     Asked(Ticket, Request),
-    /// Another node told something.
+    /// A message from a peer.
     Told(NodeId, Message),
-    /// A message arrived, or did not.
+    /// Whether a sent message was delivered.
     Sent(NodeId, bool),
-    /// The CIB is now this.
+    /// The CIB changed.
     Cib(Cib),
     /// The CIB from before a reload. A leader of an older release drops this node's values, so they are set again.
     Restore(crate::cib::Cib),
-    /// Who belongs to the cluster.
+    /// The cluster membership changed.
     Members {
-        /// All, this one included.
+        /// All members, including this node.
         nodes: BTreeMap<NodeId, NodeName>,
-        /// Those among them that run no resources.
+        /// Members that run no resources.
         witnesses: BTreeSet<NodeId>,
     },
-    /// This node writes from now on, or does not.
+    /// Whether this node is now the writer.
     Writer(bool),
-    /// A write ended.
+    /// A CIB write completed.
     Written(WriteId, Result<(), String>),
-    /// Time passed.
+    /// A timer expired.
     Tick,
 }
 
-/// A value that is in the CIB now: for alerts.
+/// A value that was written to the CIB, reported for alerts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Changed {
-    /// Whose.
+    /// Node that the value belongs to.
     pub host: NodeName,
-    /// The node's id; its name for remote nodes.
+    /// Node ID, or the name of a remote node.
     pub id: String,
-    /// Of the attribute.
+    /// Attribute name.
     pub name: String,
-    /// None when it was deleted.
+    /// The value; `None` if deleted.
     pub value: Option<String>,
 }
 
-/// What is to be done.
+/// Output of the state machine.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Tell another node; ends as [`Event::Sent`].
+    /// Send a message to a peer; the result is reported as [`Event::Sent`].
     Send(NodeId, Message),
-    /// Change the CIB; ends as [`Event::Written`].
+    /// Write to the CIB; the result is reported as [`Event::Written`].
     Write(WriteId, Command),
-    /// Tell the tool.
+    /// Respond to a client.
     Answer(Ticket, Answer),
-    /// These values are in the CIB now.
+    /// These values were written to the CIB.
     Changed(Vec<Changed>),
 }

@@ -1,5 +1,5 @@
-//! What the CIB says of transient attributes, and the writes that make it say what we know.
-//! One transaction per attribute, one at a time for each. // rules/cluster §15.4
+//! Reconciles the transient attributes in the CIB with the in-memory values. Each attribute is
+//! written in its own transaction, with at most one in flight. // rules/cluster §15.4
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::machine::Machine;
 use super::value::same;
 use super::vocab::{Changed, Effect, WriteId};
 
-/// The transient attributes in the CIB, by node. Nodes whose element is the same as before are not read again.
+/// Cache of the transient attributes in the CIB, by node. Unchanged elements are not parsed again.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     nodes: BTreeMap<NodeName, Node>,
@@ -60,7 +60,7 @@ impl Seen {
             .map(|(host, _)| host)
     }
 
-    /// A write was applied: the CIB that shows it is on its way.
+    /// Records a committed write ahead of the CIB update that contains it.
     fn put(&mut self, name: &str, host: &NodeName, value: Option<&String>) {
         let node = self.nodes.entry(host.clone()).or_default();
         match value {
@@ -84,7 +84,7 @@ impl Node {
     }
 }
 
-/// A write that has not ended.
+/// A write in flight.
 #[derive(Debug)]
 struct Flight {
     id: WriteId,
@@ -93,10 +93,10 @@ struct Flight {
     until: Mono,
 }
 
-/// What is being written.
+/// State of the CIB writer.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
-    /// This node is the one that writes.
+    /// Whether this node is the writer.
     pub(super) writes: bool,
     last: WriteId,
     flights: Vec<Flight>,
@@ -113,14 +113,14 @@ impl Writer {
     }
 }
 
-/// An attribute whose write does not end is written again after this time, in milliseconds.
+/// Timeout after which an unfinished write is retried, in milliseconds.
 const FLIGHT_MS: u64 = 120_000;
 
-/// After a write that failed, if there is no dampening, in milliseconds.
+/// Minimum delay before retrying a failed write, in milliseconds.
 const AGAIN_MS: u64 = 2_000;
 
 impl Machine {
-    /// Writes whatever the CIB does not say yet and does not wait.
+    /// Writes all values that differ from the CIB and are not being dampened.
     pub(super) fn write(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         self.writer.flights.retain(|flight| flight.until > now);
         if !self.writer.writes {
@@ -139,7 +139,7 @@ impl Machine {
                 if same(self.seen.get(name, host), value.as_deref()) {
                     continue;
                 }
-                // A node whose id is not known yet: later.
+                // The node's ID is not known yet; retry later.
                 let Some(place) = self.place(host) else {
                     continue;
                 };
