@@ -1,7 +1,10 @@
-//! The only clock. Machines are told the time; shells ask here.
-//! Enters: nothing.
-//! Leaves: [`Mono`], which also counts suspend, and wall-clock seconds.
-//! May touch: the kernel's clocks, and the time zone of the machine.
+//! The only source of time. Drivers read it here and pass it to state machines.
+//!
+//! Inputs: none.
+//!
+//! Outputs: [`Mono`], which includes time spent suspended, and wall-clock time.
+//!
+//! Side effects: reads the kernel's clocks and the system time zone.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -10,7 +13,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::policy;
 
-/// Milliseconds since the machine booted, suspend included (`CLOCK_BOOTTIME`). Never goes back.
+/// Monotonic milliseconds since boot, including suspend (`CLOCK_BOOTTIME`).
 #[derive(
     Debug,
     Clone,
@@ -27,18 +30,18 @@ use crate::policy;
 pub struct Mono(pub u64);
 
 impl Mono {
-    /// The time now.
+    /// Returns the current time.
     pub fn now() -> Self {
         let t = clock_gettime(ClockId::Boottime);
         Self(t.tv_sec as u64 * 1000 + t.tv_nsec as u64 / 1_000_000)
     }
 
-    /// This moment moved later by `ms` milliseconds.
+    /// Adds `ms` milliseconds.
     pub fn plus(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))
     }
 
-    /// This moment moved earlier by `ms` milliseconds, not before boot.
+    /// Subtracts `ms` milliseconds, saturating at boot time.
     pub fn minus(self, ms: u64) -> Self {
         Self(self.0.saturating_sub(ms))
     }
@@ -48,37 +51,38 @@ impl Mono {
         self.0.saturating_sub(earlier.0)
     }
 
-    /// How long to sleep from `now` until this moment.
+    /// Returns how long to sleep from `now` until this time.
     pub fn wait_from(self, now: Self) -> Duration {
         Duration::from_millis(self.since(now))
     }
 }
 
-/// Seconds by which this process takes the wall clock to be ahead. Only the laboratory sets it ([`LAB_CLOCK`]): a clock that
-/// jumps must not harm anything, and the machine's own is everybody's.
+/// Offset in seconds added to the wall clock in this process. Only test clusters set it
+/// ([`LAB_CLOCK`]), to simulate clock jumps without changing the shared system clock.
 static AHEAD_S: AtomicI64 = AtomicI64::new(0);
 
-/// Name of the variable that names a file with a number of seconds, which may change at any time: how far the wall clock
-/// of this daemon is ahead of the machine's.
+/// Environment variable that names a file containing this daemon's wall-clock offset in seconds.
+/// The file may change at any time.
 pub const LAB_CLOCK: &str = "SYSTOLE_LAB_CLOCK";
 
-/// The wall clock jumps: from now on it is so many seconds ahead of the machine's.
+/// Sets the wall-clock offset from the system clock.
 pub fn jump_ahead_s(seconds: i64) {
     AHEAD_S.store(seconds, Ordering::Relaxed);
 }
 
-/// Seconds since 1970, as they stand in the CIB.
+/// Returns seconds since 1970, as used in the CIB.
 pub fn wall_s() -> i64 {
     clock_gettime(ClockId::Realtime).tv_sec + AHEAD_S.load(Ordering::Relaxed)
 }
 
-/// Seconds that local time is ahead of UTC at that moment, in the time zone of the machine (or of `TZ`).
+/// Returns the UTC offset in seconds at the given time, in the system time zone (or `TZ`).
 pub fn utc_offset_s(at_s: i64) -> i32 {
     jiff::Timestamp::from_second(at_s)
         .map_or(0, |at| jiff::tz::TimeZone::system().to_offset(at).seconds())
 }
 
-/// What the policy is asked with on this machine for that moment: rules that say "from 9 to 17" mean the time on its wall.
+/// Returns the policy engine input for the given time, with this host's UTC offset: date rules use
+/// local time.
 pub fn input_at(now_s: i64) -> policy::Input {
     policy::Input {
         utc_offset_s: utc_offset_s(now_s),
@@ -92,13 +96,13 @@ pub fn wall_ms() -> i64 {
     (t.tv_sec + AHEAD_S.load(Ordering::Relaxed)) * 1000 + t.tv_nsec / 1_000_000
 }
 
-/// Microseconds since the machine booted, suspend included: the clock of [`Mono`], for measuring.
+/// Microseconds since boot, including suspend: the clock of [`Mono`], for measurements.
 pub fn boot_us() -> u64 {
     let t = clock_gettime(ClockId::Boottime);
     t.tv_sec as u64 * 1_000_000 + t.tv_nsec as u64 / 1000
 }
 
-/// Microseconds of processor time that this thread has used.
+/// CPU time used by this thread, in microseconds.
 #[cfg(any(debug_assertions, feature = "simulation"))]
 pub fn thread_us() -> u64 {
     let t = clock_gettime(ClockId::ThreadCPUTime);

@@ -1,4 +1,4 @@
-//! What all rooms do with files of their own: they are replaced as a whole, and a digest tells what became of their records.
+//! Shared file helpers: atomic replacement and checksummed records.
 
 mod sealed;
 
@@ -9,11 +9,12 @@ use std::path::Path;
 
 pub use sealed::{SEAL, seal, unseal};
 
-/// Replaces a file: whoever reads it finds the old content or the new one, after a power cut, too. Only this user may read it.
-/// It waits for the disk, so no loop that has to go on may call it.
+/// Replaces a file atomically: readers see the old or the new content, even after a power failure.
+/// The file is readable only by this user. Blocks on the disk, so it must not be called from an
+/// event loop.
 ///
 /// # Errors
-/// Fails where the system does; then the old content may still be there.
+/// Returns the I/O error; the old content may then still be in place.
 pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let new = path.with_extension("new");
     match std::fs::remove_file(&new) {

@@ -1,10 +1,11 @@
-//! The only spawn. Every agent, fence device and hook of the house is run by [`run`]: argv and a clean
-//! environment, never a shell string; its own process group; output kept within a bound; an end that is
-//! always reached, whatever the program does.
+//! The only place that spawns processes. [`run`] runs every agent, fence agent and hook with an
+//! argv and a clean environment (never a shell string), in its own process group, with bounded
+//! output and guaranteed termination.
 //!
-//! Three habits of agents shape this file. They hang: so the time limit kills the whole group with SIGKILL.
-//! They print: so we keep the head and the tail of a stream and drain the rest. They leave a daemon behind
-//! that holds their end of the pipe: so the end of the *child* ends the run, not the end of the pipe.
+//! Three agent behaviours shape the design. Agents hang, so the timeout kills the whole group with
+//! SIGKILL. They produce large output, so only the head and tail of a stream are kept and the rest
+//! is drained. They leave daemons that hold the pipe open, so a run ends when the *child* exits,
+//! not at EOF.
 
 mod control_group;
 mod holder;
@@ -41,12 +42,12 @@ use tokio::time::Instant;
 use leftovers::Registered;
 use streams::{Input, Stream};
 
-/// What to run, and within which bounds.
+/// A program to run and its limits.
 #[derive(Debug, Clone)]
 pub struct Spec {
     /// Absolute path of the program.
     pub program: PathBuf,
-    /// The name that it is called by; none is its path.
+    /// `argv[0]`; defaults to the path.
     pub called: Option<OsString>,
     /// Arguments after the program's name.
     pub args: Vec<OsString>,
@@ -56,21 +57,22 @@ pub struct Spec {
     pub stdin: Option<Vec<u8>>,
     /// Time limit, counted from the spawn.
     pub timeout: Option<Duration>,
-    /// Whom the time limit and a stop kill.
+    /// What to kill on timeout or stop.
     pub kill: Kill,
     /// Bytes kept per stream; half of them from the head, half from the tail.
     pub output_limit: usize,
-    /// Control group in which the program runs, with all that it leaves behind.
+    /// Control group for the program and all its descendants.
     pub group: Option<ControlGroup>,
-    /// User and group to become.
+    /// User ID and group ID to run as.
     pub run_as: Option<(u32, u32)>,
-    /// Directory in which a file says that the program runs, so that a daemon which comes after a crash of this
-    /// one finds it ([`kill_leftovers`]).
+    /// Directory in which the running program is registered, so that the next daemon can find it
+    /// after a crash ([`kill_leftovers`]).
     pub register: Option<PathBuf>,
 }
 
 impl Spec {
-    /// A program without arguments, with an empty environment and a bound of 64 KiB per stream.
+    /// Creates a spec with no arguments, an empty environment and an output limit of 64 KiB per
+    /// stream.
     pub fn new(program: impl Into<PathBuf>) -> Self {
         Self {
             program: program.into(),
@@ -87,21 +89,21 @@ impl Spec {
         }
     }
 
-    /// With one more argument.
+    /// Adds an argument.
     #[must_use]
     pub fn arg(mut self, arg: impl Into<OsString>) -> Self {
         self.args.push(arg.into());
         self
     }
 
-    /// With one more environment variable.
+    /// Adds an environment variable.
     #[must_use]
     pub fn env(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Self {
         self.env.push((name.into(), value.into()));
         self
     }
 
-    /// With a time limit.
+    /// Sets the timeout.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
@@ -109,48 +111,48 @@ impl Spec {
     }
 }
 
-/// Whom a time limit kills.
+/// What a timeout kills.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kill {
     /// The process group of the program.
     Group,
-    /// The program alone.
+    /// Only the program itself.
     Process,
 }
 
-/// How a run ended, and what it said.
+/// Outcome and output of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ended {
-    /// The end itself.
+    /// How the program terminated.
     pub how: How,
-    /// Standard output within the bound.
+    /// Captured standard output.
     pub stdout: Captured,
-    /// Standard error within the bound.
+    /// Captured standard error.
     pub stderr: Captured,
-    /// Time from the spawn to the end.
+    /// Time from spawn to termination.
     pub run_ms: u64,
 }
 
-/// The ways in which a run ends.
+/// How a program terminated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum How {
     /// Exit code of the program.
     Exited(i32),
-    /// Killed by a signal which was not ours.
+    /// Killed by a signal that this process did not send.
     Signaled(i32),
     /// The time limit was reached; the group has been killed.
     TimedOut,
-    /// The caller's stop came first; the group has been killed.
+    /// The caller requested a stop; the group has been killed.
     Stopped,
-    /// The program could not be executed: error number of the system, and its text.
+    /// The program could not be executed: errno and its message.
     CannotExec(i32, String),
 }
 
-/// How often a program that is still being written is tried again.
+/// Maximum retries for an executable that is still being written.
 const BUSY_TRIES: usize = 20;
-/// How long a killed group may take to be gone before we go on without it.
+/// Maximum wait for a killed process to exit.
 const AFTER_KILL: Duration = Duration::from_secs(5);
-/// Runs a program to its end, or to its time limit, or until `stop` is done.
+/// Runs a program until it exits, times out, or `stop` completes.
 pub async fn run(mut spec: Spec, stop: impl Future<Output = ()>) -> Ended {
     let started = Instant::now();
     let program = spec.program.clone();
@@ -174,7 +176,7 @@ pub async fn run(mut spec: Spec, stop: impl Future<Output = ()>) -> Ended {
     let mut out = Stream::new(child.stdout.take(), spec.output_limit);
     let mut err = Stream::new(child.stderr.take(), spec.output_limit);
     let mut input = Input::new(child.stdin.take(), spec.stdin.take().unwrap_or_default());
-    // Far enough to never be reached, near enough to never overflow.
+    // Effectively infinite, without risk of overflow.
     let limit = spec
         .timeout
         .unwrap_or(Duration::from_secs(60 * 60 * 24 * 365));
@@ -204,8 +206,8 @@ pub async fn run(mut spec: Spec, stop: impl Future<Output = ()>) -> Ended {
     }
 }
 
-/// A file that is just being written, or whose writer's descriptor lives on for a moment in somebody's fork,
-/// cannot be executed (ETXTBSY). That passes.
+/// Spawns the program, retrying on ETXTBSY. That error is transient: the file is being written, or
+/// a fork briefly holds the writer's descriptor.
 async fn spawn_patiently(spec: &Spec) -> io::Result<Child> {
     let mut tries = 0;
     loop {
@@ -245,7 +247,7 @@ fn spawn(spec: &Spec) -> io::Result<Child> {
 }
 
 fn cannot_exec(spec: &Spec, error: &io::Error) -> Ended {
-    // An error without a number is ours: a NUL byte in an argument or in the environment.
+    // An error without an errno means a NUL byte in an argument or the environment.
     let number = error
         .raw_os_error()
         .unwrap_or(rustix::io::Errno::INVAL.raw_os_error());
@@ -259,7 +261,7 @@ fn cannot_exec(spec: &Spec, error: &io::Error) -> Ended {
     }
 }
 
-/// The system's words without the number that `io::Error` appends.
+/// Returns the OS error message without the number that `io::Error` appends.
 fn error_text(number: i32, error: &io::Error) -> String {
     error
         .to_string()
@@ -287,7 +289,7 @@ async fn end_by_force(
     how: How,
 ) -> How {
     if let Some(pid) = pid {
-        // Not reaped yet, so neither the process nor its group can be somebody else's.
+        // The child is not reaped yet, so its PID and group ID cannot have been reused.
         let killed = match kill {
             Kill::Group => rustix::process::kill_process_group(pid, Signal::KILL),
             Kill::Process => rustix::process::kill_process(pid, Signal::KILL),
@@ -301,13 +303,13 @@ async fn end_by_force(
         .is_err()
     {
         tracing::warn!(program = %program.display(), "killed process is still there after 5 s");
-        // It will be reaped when the kernel lets go of it.
+        // Reap it whenever it finally exits.
         tokio::spawn(async move { child.wait().await });
     }
     how
 }
 
-/// Name of a signal in the words of `strsignal`.
+/// Returns the description of a signal, as `strsignal` does.
 pub fn signal_text(signal: i32) -> String {
     let text = match signal {
         1 => "Hangup",
@@ -334,19 +336,19 @@ pub fn signal_text(signal: i32) -> String {
     text.to_owned()
 }
 
-/// Starts a program that outlives this one, in a process group of its own, and nobody waits for it. It writes where this
-/// one does.
+/// Starts a detached program in its own process group. It outlives this process and inherits its
+/// output streams.
 ///
 /// # Errors
-/// Fails when it cannot be executed.
+/// Fails if it cannot be executed.
 pub fn detach(program: &Path, args: &[&OsStr]) -> io::Result<u32> {
     apart(program, args, false)
 }
 
-/// The same without our streams: whoever reads them to their end does not wait for it.
+/// Starts a detached program without output streams, so that readers of ours do not wait for it.
 ///
 /// # Errors
-/// Fails when it cannot be executed.
+/// Fails if it cannot be executed.
 pub fn detach_silent(program: &Path, args: &[&OsStr]) -> io::Result<u32> {
     apart(program, args, true)
 }
@@ -360,7 +362,7 @@ fn apart(program: &Path, args: &[&OsStr], silent: bool) -> io::Result<u32> {
     }
     let mut child = command.spawn()?;
     let pid = child.id();
-    // Somebody must take note of its end, or it stays in the process table.
+    // Reap the child so that it does not become a zombie.
     std::thread::Builder::new()
         .name("reaper".into())
         .spawn(move || child.wait())?;

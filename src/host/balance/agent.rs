@@ -1,5 +1,6 @@
-//! The OCF side: which action, with which parameters, ends with which status and reason. What lasts is done by the process that
-//! serves all virtual servers of the node ([`super::serve`]).
+//! OCF entry point: maps an action and its parameters to an exit status and reason. Long-running
+//! work is done by the balancer process, which serves all virtual servers of the node
+//! ([`super::serve`]).
 
 use std::io::{self, Write};
 
@@ -16,7 +17,7 @@ fn done(exit: OcfExit) -> Reply {
     Reply { exit, reason: None }
 }
 
-/// Does one action. What there is to say besides is said on standard error.
+/// Runs one action. Warnings go to standard error.
 pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
     let reply = act(action, env)?;
     match reply.reason {
@@ -41,7 +42,7 @@ fn act(action: &str, env: &Env) -> Result<Reply, Refusal> {
             .map_or("", |name| name.trim()),
     )?;
     let is_known = place.record(&name).exists();
-    // What was never started needs neither a process nor good parameters.
+    // A resource that was never started needs neither the balancer process nor valid parameters.
     match action {
         "stop" if !is_known => return Ok(done(OcfExit::OK)),
         "monitor" | "status" | "reload" | "reload-agent" if !is_known => {
@@ -50,7 +51,7 @@ fn act(action: &str, env: &Env) -> Result<Reply, Refusal> {
         _ => {}
     }
     match place.enter() {
-        // Its tables went with the namespace, and who still serves there serves nobody.
+        // The tables disappeared with the namespace, so any remaining process is useless.
         Err(refusal) if action == "stop" && refusal.exit == OcfExit::NOT_INSTALLED => {
             place.end_process();
             place.forget(&name);
@@ -76,7 +77,7 @@ fn act(action: &str, env: &Env) -> Result<Reply, Refusal> {
             }
             _ => Action::Monitor,
         };
-        // The next process takes over, and connections go on.
+        // A new process takes over without interrupting connections.
         let renews = matches!(action, Action::Start | Action::Reload);
         if place.is_lost() || renews && place.is_old() {
             place.end_process();
@@ -93,7 +94,7 @@ fn act(action: &str, env: &Env) -> Result<Reply, Refusal> {
     })
 }
 
-/// The resource, by which everything is named. Instances of a clone that are the same everywhere have no number.
+/// Returns the resource name, without the clone instance number. All other names derive from it.
 fn instance(env: &Env) -> Result<String, Refusal> {
     let name = env
         .get("OCF_RESOURCE_INSTANCE")
@@ -113,7 +114,7 @@ fn instance(env: &Env) -> Result<String, Refusal> {
     }
 }
 
-/// Whether this node can do it. What it does otherwise than written is said on standard error.
+/// Checks that this node supports the configuration. Deviations are reported on standard error.
 async fn validate(name: &str, param: &Param) -> Result<Reply, Refusal> {
     let plane = Plane::find(param.plane).await?;
     let mut lacks = param

@@ -1,4 +1,5 @@
-//! What keepalived says once for all virtual servers, in its own words: a parameter of each of ours. // spec keepalived §8.4
+//! keepalived's global settings, which here are parameters of each virtual server with the same
+//! syntax. // spec keepalived §8.4
 
 use std::net::IpAddr;
 
@@ -7,16 +8,16 @@ use super::plane::SyncDaemon;
 use super::table::Timeouts;
 use crate::blocks::read_parameter;
 
-/// `INTERFACE [id N] [maxlen N] [port N] [ttl N] [group ADDRESS]`, as `lvs_sync_daemon` has it.
+/// Parses `lvs_sync_daemon` syntax: `INTERFACE [id N] [maxlen N] [port N] [ttl N] [group ADDRESS]`.
 ///
 /// # Errors
-/// Says which word is wrong, and what would be right.
+/// Returns the invalid argument and a hint.
 pub fn sync(text: &str) -> Result<Option<SyncDaemon>, String> {
     let mut words = text.split_whitespace();
     let Some(interface) = words.next() else {
         return Ok(None);
     };
-    // What the kernel takes as the name of an interface.
+    // The kernel's rules for interface names.
     if interface.len() > 15 || interface.contains('/') {
         return Err(format!(
             "'{interface}' is not the name of an interface; write for example eth1 id 51"
@@ -55,10 +56,10 @@ fn group(text: &str) -> Result<IpAddr, String> {
     })
 }
 
-/// `[tcp SECONDS] [tcpfin SECONDS] [udp SECONDS]`, as `lvs_timeouts` has it.
+/// Parses `lvs_timeouts` syntax: `[tcp SECONDS] [tcpfin SECONDS] [udp SECONDS]`.
 ///
 /// # Errors
-/// Says which word is wrong, and what would be right.
+/// Returns the invalid argument and a hint.
 pub fn timeouts(text: &str) -> Result<Timeouts, String> {
     let mut timeouts = Timeouts::default();
     let mut words = text.split_whitespace();
@@ -73,7 +74,7 @@ pub fn timeouts(text: &str) -> Result<Timeouts, String> {
                 ));
             }
         };
-        // A kernel counts ticks, up to a thousand each second, in 31 bits.
+        // The kernel stores jiffies, up to 1000 per second, in 31 bits.
         *place = Some(number(
             word,
             words.next().unwrap_or_default(),
@@ -90,10 +91,10 @@ fn number<T: TryFrom<u32>>(word: &str, text: &str, from: u32, to: u32) -> Result
     found.ok_or_else(|| format!("{word} '{text}' is not a number from {from} to {to}"))
 }
 
-/// `certificate FILE; key FILE`, as the block `SSL` has it.
+/// Parses the syntax of the `SSL` block: `certificate FILE; key FILE`.
 ///
 /// # Errors
-/// Says which word is wrong, and what would be right.
+/// Returns the invalid argument and a hint.
 pub fn identity(text: &str) -> Result<Option<Identity>, String> {
     let (mut certificate, mut key) = (None, None);
     for item in read_parameter("ssl", text).map_err(|broken| broken.message)? {
@@ -124,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_those_of_keepalived() {
+    fn parses_keepalived_global_syntax() {
         let read = sync("eth1 id 51 maxlen 1400 port 8849 ttl 2 group 224.0.0.82");
         let all = read.unwrap().unwrap();
         assert_eq!((all.interface.as_str(), all.id), ("eth1", 51));

@@ -1,4 +1,4 @@
-//! What the agent says about itself.
+//! OCF metadata of the agent.
 
 use crate::ocf::{About, Parameter, parameter};
 

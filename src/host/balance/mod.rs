@@ -1,8 +1,12 @@
-//! Virtual servers: clients connect to one address, and those behind it that are well share the work. It is the agent
-//! `ocf:systole:VirtualServer`, and one process for all virtual servers of a node.
-//! Enters: what a virtual server shall be; what checks find.
-//! Leaves: tables for the kernel, IPVS or nftables; an OCF exit status with its reason.
-//! May touch: netlink, the program `nft`, sockets to real servers.
+//! Load balancer: distributes connections to a virtual address across healthy real servers.
+//! Consists of the agent `ocf:systole:VirtualServer` and one balancer process for all virtual
+//! servers of a node.
+//!
+//! Inputs: virtual server configurations; health check results.
+//!
+//! Outputs: IPVS or nftables tables; an OCF exit status and reason.
+//!
+//! Side effects: netlink, runs `nft`, connects to real servers.
 
 pub mod config;
 pub mod picture;
@@ -28,16 +32,17 @@ mod serve;
 
 use crate::ocf;
 
-/// What the program was called for.
+/// Mode in which the binary was invoked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Call {
-    /// An action of the agent, and what else was said.
+    /// An agent action and its arguments.
     Action(Vec<String>),
-    /// The process that serves, in this network namespace or, without a name, in the one where it is.
+    /// The balancer process for this network namespace, or for the current one if the name is
+    /// empty.
     Serve(String),
 }
 
-/// Whether the program was called as this agent.
+/// Returns the mode if the binary was invoked as this agent.
 pub fn called_as(args: &[String]) -> Option<Call> {
     Some(match ocf::called_as("VirtualServer", args)? {
         [word, namespace @ ..] if word == "serve" => {
@@ -47,7 +52,7 @@ pub fn called_as(args: &[String]) -> Option<Call> {
     })
 }
 
-/// Does it, and returns the exit status.
+/// Runs the agent or balancer process and returns the exit status.
 pub fn main(call: &Call) -> u8 {
     match call {
         Call::Action(rest) => ocf::main(&metadata::ABOUT, rest, agent::run),

@@ -1,4 +1,4 @@
-//! The parameters of a virtual server: `OCF_RESKEY_*` read once into types.
+//! Parses the `OCF_RESKEY_*` parameters of a virtual server into types.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,19 +11,19 @@ use super::table::Table;
 use crate::clock::Mono;
 use crate::ocf::{self, Env, Refusal};
 
-/// All that a virtual server was told.
+/// Parsed parameters of a virtual server.
 #[derive(Debug, Clone)]
 pub(super) struct Param {
     pub(super) service: Arc<Service>,
     pub(super) plane: Wanted,
-    /// What the plane can't do is an error.
+    /// Whether features that the data plane lacks are errors.
     pub(super) strict: bool,
     pub(super) drained: Vec<SocketAddr>,
-    /// How directors tell each other of connections.
+    /// Connection synchronization between directors.
     pub(super) sync: Option<SyncDaemon>,
 }
 
-/// Reads them.
+/// Parses the parameters.
 pub(super) fn read(given: &Env) -> Result<Param, Refusal> {
     let text = |name: &str| given.get(name).map_or("", |value| value.trim());
     let mut service = config::read(text("address"), text("config")).map_err(|broken| {
@@ -72,7 +72,7 @@ pub(super) fn read(given: &Env) -> Result<Param, Refusal> {
     })
 }
 
-/// Paths of named pipes, blanks between them.
+/// Parses space-separated FIFO paths.
 fn pipes(text: &str) -> Result<Vec<String>, Refusal> {
     let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
     match words.iter().find(|word| !word.starts_with('/')) {
@@ -84,7 +84,7 @@ fn pipes(text: &str) -> Result<Vec<String>, Refusal> {
 }
 
 impl Param {
-    /// The table that the kernel gets at the begin.
+    /// Returns the initial kernel table.
     pub(super) fn table(&self, name: &str) -> Option<Table> {
         let mut effects = Vec::new();
         let event = Event::Wanted {
@@ -101,7 +101,7 @@ impl Param {
     }
 }
 
-/// Programs without a user of their own run as this one.
+/// Sets the default user of scripts that specify none.
 fn run_as(service: &mut Service, text: &str) {
     let mut words = text.split_whitespace().map(str::to_owned);
     let Some(name) = words.next() else { return };

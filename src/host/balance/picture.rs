@@ -1,55 +1,56 @@
-//! What a node tells the cluster of a virtual server besides `lb-NAME`: the node attribute `#lb-NAME`, in JSON. Status, explanations
-//! and metrics are made from it. Attributes that begin with `#` are not listed where people read attributes.
+//! Detailed virtual server status, published as JSON in the node attribute `#lb-NAME` alongside
+//! `lb-NAME`. Status output, explanations and metrics are built from it. Attributes that start with
+//! `#` are hidden from attribute listings.
 
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// Longest reason. Some are made of what a server answered.
+/// Maximum length of a failure reason, which may contain server output.
 const REASON: usize = 160;
 
-/// A virtual server as one node sees it.
+/// Status of a virtual server on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Picture {
-    /// What carries its connections: `ipvs` or `nftables`.
+    /// Data plane: `ipvs` or `nftables`.
     pub plane: String,
-    /// Enough servers take connections.
+    /// Whether enough servers accept connections.
     pub quorum: bool,
-    /// The weight that is enough.
+    /// Total weight required for quorum.
     pub needs: u32,
-    /// All that are configured.
+    /// All configured real servers.
     pub servers: Vec<Server>,
-    /// Who serves without a quorum.
+    /// Fallback server used without quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sorry: Option<SocketAddr>,
-    /// What the plane of this node does otherwise than written, in sentences.
+    /// Descriptions of how this node's data plane deviates from the configuration.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lacks: Vec<String>,
-    /// A switch of this node's kernel without which no packet gets to the servers, and that is off.
+    /// A sysctl that is required for forwarding but disabled on this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub off: Option<String>,
-    /// The MAC of somebody who answers for the address, which this node has.
+    /// MAC address of another host that answers for the address held by this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rival: Option<String>,
 }
 
-/// A real server.
+/// Status of a real server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Server {
-    /// Its address and port.
+    /// Address and port.
     pub at: SocketAddr,
-    /// Its share now; 0 while it gets no new connections.
+    /// Effective weight; 0 while it gets no new connections.
     pub weight: u32,
-    /// Its share as configured.
+    /// Configured weight.
     pub of: u32,
-    /// Somebody wants it to get no new connections.
+    /// Whether an operator has drained the server.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drained: bool,
-    /// Connections that it still has, while it is drained.
+    /// Remaining connections of a drained server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<u32>,
-    /// Why it is down.
+    /// Failure details, if the server is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<Trouble>,
 }
@@ -57,16 +58,16 @@ pub struct Server {
 /// Why a server is down.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trouble {
-    /// The check that says so.
+    /// The failed check.
     pub check: String,
-    /// What it found.
+    /// Failure reason.
     pub why: String,
-    /// Since when, in seconds since 1970.
+    /// Start of the failure, in seconds since 1970.
     pub since_s: i64,
 }
 
 impl Trouble {
-    /// One whose time is not known yet.
+    /// Creates a failure without a start time.
     pub(super) fn new(check: &str, why: &str) -> Self {
         let why = why.chars().take(REASON);
         let why = why.map(|c| if c.is_control() { ' ' } else { c });
@@ -79,25 +80,26 @@ impl Trouble {
 }
 
 impl Picture {
-    /// The name of the attribute.
+    /// Returns the attribute name.
     #[must_use]
     pub fn attribute(name: &str) -> String {
         format!("#lb-{name}")
     }
 
-    /// Reads the attribute.
+    /// Parses the attribute value.
     #[must_use]
     pub fn read(value: &str) -> Option<Self> {
         serde_json::from_str(value).ok()
     }
 
-    /// The value of the attribute.
+    /// Returns the attribute value.
     #[must_use]
     pub fn value(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    /// Who was down in the last picture has been down since then, and who was not is since now.
+    /// Sets failure start times: kept from `last` if the server was already down, otherwise
+    /// `now_s`.
     pub(super) fn date(&mut self, last: &Self, now_s: i64) {
         for server in &mut self.servers {
             let mut before = last.servers.iter();
@@ -115,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_stays_down_is_down_since_the_first_time() {
+    fn failure_keeps_its_start_time() {
         let with = |reasons: [Option<&str>; 2]| Picture {
             servers: reasons
                 .into_iter()

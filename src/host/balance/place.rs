@@ -1,10 +1,10 @@
-//! Where the process of a node keeps what outlives it, and how it is found, started and ended.
+//! State directory of the balancer process, and how the process is found, started and killed.
 //!
 //! ```text
 //!   HA_RSCTMP/systole-VirtualServer[@NAMESPACE]/
-//!     socket       for agents
-//!     process      locked while it runs; its number
-//!     NAME.json    a virtual server: its parameters, and who was up
+//!     socket       control socket for agents
+//!     process      PID file, locked while the process runs
+//!     NAME.json    parameters and server health of one virtual server
 //! ```
 
 use std::fs::{self, File, OpenOptions};
@@ -19,17 +19,17 @@ use super::machine::Known;
 use super::picture::Picture;
 use crate::ocf::{self, Env, Refusal};
 
-/// What the next process reads.
+/// Persisted state of a virtual server, read by the next process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
     pub(super) given: Env,
     pub(super) known: Known,
-    /// Says since when servers are down.
+    /// Last status, which holds the failure start times.
     #[serde(default)]
     pub(super) picture: Picture,
 }
 
-/// Where one process is at home.
+/// State directory and network namespace of one balancer process.
 #[derive(Debug, Clone)]
 pub(super) struct Place {
     dir: PathBuf,
@@ -62,7 +62,7 @@ impl Place {
         self.dir.join(format!("{name}.json"))
     }
 
-    /// Into the network namespace, before anything is opened.
+    /// Enters the network namespace. Must be called before opening any socket.
     pub(super) fn enter(&self) -> Result<(), Refusal> {
         if self.namespace.is_empty() {
             return Ok(());
@@ -70,17 +70,17 @@ impl Place {
         ocf::enter(&self.namespace)
     }
 
-    /// Starts a process that outlives us. If there is one already, the new one ends by itself.
+    /// Starts a detached balancer process. It exits by itself if one is already running.
     pub(super) fn start_process(&self) -> Result<(), Refusal> {
         let mut command = ocf::lasting("VirtualServer", &["serve", &self.namespace]);
-        // It belongs to no resource of its own, and a resource that is killed must not take it along.
+        // The process belongs to no single resource and must survive when one is killed.
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy();
             if text.starts_with("OCF_RESKEY_") || text.starts_with("OCF_RESOURCE_") {
                 command.env_remove(&name);
             }
         }
-        // Agents do not inherit the word by which the daemon knows where its log goes.
+        // Agents do not inherit the variable that directs logging to the journal.
         if Path::new("/run/systemd/journal/socket").exists() {
             command.env("JOURNAL_STREAM", "0:0");
         }
@@ -92,17 +92,18 @@ impl Place {
         })
     }
 
-    /// Whether the process is another build of this program, as after an upgrade.
+    /// Whether the process runs a different binary, as after an upgrade.
     pub(super) fn is_old(&self) -> bool {
         self.differs_in("exe")
     }
 
-    /// Whether the process serves a network namespace that is gone, while another one has its name now. Asked after [`Self::enter`].
+    /// Whether the process is in a deleted network namespace whose name has been reused. Call after
+    /// [`Self::enter`].
     pub(super) fn is_lost(&self) -> bool {
         !self.namespace.is_empty() && self.differs_in("ns/net")
     }
 
-    /// Whether this file below `/proc` is another one for the process than for us.
+    /// Whether this `/proc` entry differs between the balancer process and this one.
     fn differs_in(&self, file: &str) -> bool {
         let of = |pid: &str| {
             let file = fs::metadata(format!("/proc/{pid}/{file}"));
@@ -112,13 +113,13 @@ impl Place {
         matches!((of(pid.trim()), of("self")), (Ok(theirs), Ok(ours)) if theirs != ours)
     }
 
-    /// Ends the process, which hangs, is old or lost.
+    /// Kills a process that is hung, outdated or in a stale namespace.
     pub(super) fn end_process(&self) {
         let Ok(mut file) = File::open(self.dir.join("process")) else {
             return;
         };
         let mut text = String::new();
-        // Who could lock it knows that nobody is there, and the number may be somebody else's.
+        // If the lock is free, no process is running and the PID may have been reused.
         if file.try_lock().is_ok() || file.read_to_string(&mut text).is_err() {
             return;
         }
@@ -127,7 +128,8 @@ impl Place {
         }
     }
 
-    /// Takes the place for this process, as long as the file is open. None if another one has it.
+    /// Locks the state directory while the returned file is open. Returns `None` if another process
+    /// holds it.
     pub(super) fn take(&self) -> io::Result<Option<File>> {
         fs::DirBuilder::new()
             .recursive(true)
@@ -151,7 +153,7 @@ impl Place {
         }
     }
 
-    /// What the last process knew.
+    /// Loads the state saved by the previous process.
     pub(super) fn records(&self) -> Vec<(String, Record)> {
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         entries

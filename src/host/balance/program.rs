@@ -1,4 +1,4 @@
-//! Programs that a virtual server names: they check, or hear what changed.
+//! Runs the check and notify scripts of a virtual server.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use super::config::Program;
 use crate::process::names::ids;
 use crate::process::{Ended, How, Spec, run as run_program, signal_text};
 
-/// Runs it to its end, or kills it with all that it started.
+/// Runs a script to completion, or kills it and its children on timeout.
 ///
 /// # Errors
-/// Fails when nobody knows the user or the group.
+/// Fails if the user or group is unknown.
 pub(super) async fn run(program: &Program, limit: Duration) -> Result<Ended, String> {
     let mut words = program.words.iter();
     let mut spec = Spec::new(words.next().map(String::as_str).unwrap_or_default())
@@ -17,7 +17,7 @@ pub(super) async fn run(program: &Program, limit: Duration) -> Result<Ended, Str
         .env("LANG", "C")
         .timeout(limit);
     spec.args = words.map(Into::into).collect();
-    // A thousand checks run at once, and nobody reads what they print.
+    // Many checks may run at once, and their output is unused.
     spec.output_limit = 1024;
     if let Some(user) = program.user.clone() {
         let ids = tokio::task::spawn_blocking(move || ids(&user.name, user.group.as_deref())).await;
@@ -26,7 +26,7 @@ pub(super) async fn run(program: &Program, limit: Duration) -> Result<Ended, Str
     Ok(run_program(spec, std::future::pending()).await)
 }
 
-/// An end in words.
+/// Describes how a script exited.
 pub(super) fn text(how: &How, limit: Duration) -> String {
     match how {
         How::Exited(status) => format!("exit status {status}"),

@@ -1,4 +1,5 @@
-//! The way to the process that serves: it is started where there is none, and ended where it does not answer.
+//! Client of the balancer process. Starts the process if it is not running and kills it if it
+//! hangs.
 
 use std::time::Duration;
 
@@ -11,15 +12,17 @@ use super::words::{Action, Reply, Request};
 use crate::ocf::Refusal;
 use crate::terms::OcfExit;
 
-/// Who takes longer to answer hangs. Agents have 20 seconds.
+/// Response timeout, after which the process counts as hung. Agents have 20 seconds in total.
 const PATIENCE: Duration = Duration::from_secs(7);
-/// A process that was started is there within this time. The last one may need five seconds of it, where no daemon takes its last words.
+/// Startup timeout. The previous process may use five seconds of it if no daemon accepts its final
+/// attribute updates.
 const BIRTH: Duration = Duration::from_secs(11);
 
-/// What is said of a process that had to be killed.
+/// Reason reported for a process that had to be killed.
 const HANGS: &str = "did not answer";
 
-/// Asks the process, or the next one if it is dead or hangs. It takes up the tables of the last one, so that connections go on.
+/// Sends a request, replacing the process if it is dead or hung. The new process adopts the
+/// existing tables, so connections survive.
 pub(super) async fn call(place: &Place, request: &Request) -> Result<Reply, Refusal> {
     let mut until = Instant::now() + BIRTH;
     let mut trouble = None;
@@ -35,7 +38,7 @@ pub(super) async fn call(place: &Place, request: &Request) -> Result<Reply, Refu
                 trouble = Some(HANGS);
                 until = Instant::now() + BIRTH;
             }
-            // Its socket is there for a moment longer than a process that was killed.
+            // The socket briefly outlives a killed process.
             Err(Silence::HungUp) if Instant::now() < until => {
                 sleep(Duration::from_millis(20)).await;
             }
@@ -48,7 +51,8 @@ pub(super) async fn call(place: &Place, request: &Request) -> Result<Reply, Refu
     }
 }
 
-/// Served, but not without a gap in the checks: the cluster shall know, and need not do anything.
+/// Reports a successful monitor as degraded after a restart: checks were interrupted, but no
+/// recovery is needed.
 fn degraded(request: &Request, reply: Reply, trouble: Option<&str>) -> Reply {
     let Some(what) =
         trouble.filter(|_| request.action == Action::Monitor && reply.exit == OcfExit::OK)
@@ -63,7 +67,7 @@ fn degraded(request: &Request, reply: Reply, trouble: Option<&str>) -> Reply {
     }
 }
 
-/// A connection, and whether the process was there before.
+/// Connects to the process and returns whether it was already running.
 async fn connect(place: &Place) -> Result<(UnixStream, bool), Refusal> {
     if let Ok(stream) = UnixStream::connect(place.socket()).await {
         return Ok((stream, true));
@@ -71,8 +75,8 @@ async fn connect(place: &Place) -> Result<(UnixStream, bool), Refusal> {
     let until = Instant::now() + BIRTH;
     let (mut next_birth, mut pause) = (Instant::now(), Duration::from_millis(500));
     loop {
-        // One that is about to end keeps the place for a moment, and then nobody is there. On a machine that is overloaded, more of
-        // them would only hold up the first.
+        // An exiting process holds the lock briefly, so a new one may exit at once. Retry with
+        // backoff: on an overloaded host, more processes would only delay the first.
         if Instant::now() >= next_birth {
             place.start_process()?;
             next_birth = Instant::now() + pause;
@@ -93,7 +97,7 @@ async fn connect(place: &Place) -> Result<(UnixStream, bool), Refusal> {
     }
 }
 
-/// There was no answer.
+/// Why no response arrived.
 #[derive(Debug, PartialEq, Eq)]
 enum Silence {
     Hangs,

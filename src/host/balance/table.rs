@@ -1,23 +1,23 @@
-//! A virtual server as the kernel shall have it, whatever carries it out: who is behind an address, and how connections are
-//! spread. Checks decide what stands here; a plane makes it so.
+//! Desired kernel state of a virtual server, independent of the data plane: its real servers and
+//! scheduling. Health checks determine the contents; the data plane applies them.
 
 use std::net::IpAddr;
 
-/// What clients connect to.
+/// Front end that clients connect to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Front {
-    /// An address and a port; port 0 is all of them, for clients that keep their server.
+    /// An address and port. Port 0 matches all ports and requires persistence.
     Address(IpAddr, u16),
-    /// Whatever the firewall has marked with this number.
+    /// All packets with this firewall mark.
     Mark {
-        /// The number.
+        /// The mark value.
         mark: u32,
-        /// Packets of IPv6.
+        /// Whether it matches IPv6 packets.
         v6: bool,
     },
 }
 
-/// What is spoken there.
+/// Transport protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(missing_docs, reason = "the words say it")]
 pub enum Protocol {
@@ -26,7 +26,7 @@ pub enum Protocol {
     Sctp,
 }
 
-/// Who gets a new connection, in the kernel's words. // spec keepalived §4.2
+/// Scheduling algorithm, by its IPVS name. // spec keepalived §4.2
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(missing_docs, reason = "the words are the kernel's")]
 pub enum Scheduler {
@@ -46,117 +46,117 @@ pub enum Scheduler {
     Twos,
 }
 
-/// How a packet comes to its server. // spec keepalived §4.3
+/// Forwarding method. // spec keepalived §4.3
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Method {
-    /// With another destination; answers come back through here.
+    /// Destination NAT; replies return through the director.
     Nat,
-    /// Unchanged, to the server's Ethernet address.
+    /// Direct routing: the packet is sent unchanged to the server's MAC address.
     Direct,
-    /// Within another packet.
+    /// The packet is encapsulated.
     Tunnel(Tunnel),
 }
 
-/// In what it is wrapped.
+/// Tunnel encapsulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Tunnel {
     /// IP in IP.
     Ipip,
-    /// Generic UDP encapsulation, to this port.
+    /// Generic UDP encapsulation.
     Gue {
-        /// The port.
+        /// Destination UDP port.
         port: u16,
-        /// How it is protected.
+        /// Checksum mode.
         checksum: Checksum,
     },
     /// Generic routing encapsulation.
     Gre {
-        /// How it is protected.
+        /// Checksum mode.
         checksum: Checksum,
     },
 }
 
-/// Checksums of a tunnel.
+/// Checksum mode of a tunnel.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Checksum {
-    /// None.
+    /// No checksum.
     #[default]
     No,
-    /// One.
+    /// Regular checksum.
     Yes,
-    /// One that the receiver's card works out.
+    /// Remote checksum offload.
     Remote,
 }
 
-/// A client stays with its server for some time.
+/// Session persistence: keeps a client on the same server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Persistence {
-    /// Seconds after its last connection.
+    /// Timeout after the client's last connection, in seconds.
     pub timeout_s: u32,
-    /// So many first bits of its address say who it is.
+    /// Prefix length that identifies a client.
     pub prefix: u8,
-    /// Another way to know it: `sip`.
+    /// Persistence engine that identifies clients differently: `sip`.
     pub engine: Option<String>,
 }
 
-/// Switches of a scheduler, each with the meaning that it gives them.
+/// Scheduler flags. Their meaning depends on the scheduler.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Flags {
-    /// `flag-1`: another server, where the one that was chosen is away.
+    /// `flag-1`: fall back to another server if the selected one is unavailable.
     pub fallback: bool,
-    /// `flag-2`: the client's port counts, too.
+    /// `flag-2`: include the client's port in the hash.
     pub port: bool,
     /// `flag-3`.
     pub third: bool,
 }
 
-/// Seconds after which a silent connection is forgotten; what is `None` is as the kernel has it.
+/// Idle connection timeouts in seconds. `None` keeps the kernel's value.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Timeouts {
-    /// Of TCP.
+    /// Timeout of established TCP connections.
     pub tcp_s: Option<u32>,
-    /// Of TCP, after its end began.
+    /// Timeout of closing TCP connections.
     pub tcp_end_s: Option<u32>,
-    /// Of UDP.
+    /// Timeout of UDP flows.
     pub udp_s: Option<u32>,
 }
 
-/// Who is behind it.
+/// A real server in the kernel table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Server {
-    /// Its address.
+    /// IP address.
     pub ip: IpAddr,
-    /// Its port; 0 is the one that the client meant.
+    /// Port; 0 keeps the client's destination port.
     pub port: u16,
-    /// Its share of new connections. With 0 it keeps those that it has, and gets no more.
+    /// Relative share of new connections. At 0 it only keeps existing ones.
     pub weight: u32,
-    /// How packets come to it.
+    /// Forwarding method.
     pub method: Method,
-    /// From so many connections on it gets no more; 0 is no bound.
+    /// Connection count at which new connections stop; 0 is unlimited.
     pub upper: u32,
-    /// Until it has fewer than so many.
+    /// Connection count below which new connections resume.
     pub lower: u32,
 }
 
 /// One virtual server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
-    /// The resource, by which it is known again.
+    /// Resource name, which identifies the table.
     pub name: String,
-    /// What clients connect to; all have the same servers.
+    /// Front ends, which all share the same servers.
     pub fronts: Vec<Front>,
-    /// What is spoken.
+    /// Transport protocol.
     pub protocol: Protocol,
-    /// Who gets a new connection.
+    /// Scheduling algorithm.
     pub scheduler: Scheduler,
-    /// How exactly.
+    /// Scheduler flags.
     pub flags: Flags,
-    /// Clients that stay with their server.
+    /// Session persistence.
     pub persistence: Option<Persistence>,
-    /// Each packet is spread on its own.
+    /// One-packet scheduling: each packet is balanced separately.
     pub one_packet: bool,
-    /// How long connections are remembered that say nothing.
+    /// Idle connection timeouts.
     pub timeouts: Timeouts,
-    /// Who is behind it now. Whoever is missing here loses its connections.
+    /// Current real servers. A server removed from this list loses its connections.
     pub servers: Vec<Server>,
 }

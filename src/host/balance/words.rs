@@ -1,4 +1,5 @@
-//! What agents and the process that serves say to each other, and to the cluster.
+//! Protocol between the agent and the balancer process, and the mapping of errors to OCF exit
+//! codes.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +18,7 @@ impl From<PlaneError> for Refusal {
     }
 }
 
-/// What an action wants of the process.
+/// Action requested of the balancer process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Action {
@@ -27,16 +28,16 @@ pub(super) enum Action {
     Reload,
 }
 
-/// One line to the process.
+/// A request, sent as one line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) action: Action,
-    /// The resource.
+    /// Resource name.
     pub(super) name: String,
     pub(super) given: Env,
 }
 
-/// One line back.
+/// A response, sent as one line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Reply {
     pub(super) exit: OcfExit,

@@ -1,9 +1,9 @@
-//! `{a,b}` in the name of an included file: one pattern for each, as in a shell.
+//! Shell-style brace expansion (`{a,b}`) for include patterns.
 
-/// More names than these are not made of one.
+/// Maximum number of expansions of one pattern.
 const MOST: usize = 1024;
 
-/// The patterns that one with braces stands for, in their order. Braces that are not closed mean themselves.
+/// Expands braces, preserving order. Unclosed braces are literal.
 pub fn braces(pattern: &str) -> Vec<String> {
     let mut done = Vec::new();
     let mut open = vec![pattern.to_owned()];
@@ -22,7 +22,7 @@ pub fn braces(pattern: &str) -> Vec<String> {
     done
 }
 
-/// What stands before the first pair of braces, in it between commas, and behind it.
+/// Splits at the first brace pair into prefix, alternatives and suffix.
 fn parts(pattern: &str) -> Option<(&str, Vec<&str>, &str)> {
     let open = pattern.find('{')?;
     let mut depth = 0;
@@ -53,7 +53,7 @@ mod tests {
     use super::braces;
 
     #[test]
-    fn each_way_in_its_order() {
+    fn expands_alternatives_in_order() {
         assert_eq!(braces("a.conf"), ["a.conf"]);
         assert_eq!(
             braces("x/{a,b{1,2},}.c"),

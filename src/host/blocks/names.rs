@@ -1,48 +1,50 @@
-//! Names that stand for text: `$NAME=value`, used as `$NAME` in front of a blank, or as `${NAME}` anywhere; and those that
-//! keepalived has ready. What a name stands for is looked up when it is used, so a value may hold names that come later.
+//! Variables: defined as `$NAME=value` or built into keepalived, and used as `$NAME` before
+//! whitespace or as `${NAME}` anywhere. They are resolved on use, so a value may refer to variables
+//! defined later.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Where keepalived looks for its files, which is what a path without its beginning is about.
+/// keepalived's configuration directory, the base of relative paths.
 const HOME: &str = "/etc/keepalived";
 
-/// What is known by name.
+/// The defined variables.
 #[derive(Debug, Default)]
 pub(super) struct Names {
-    /// A value of several lines has line ends in it.
+    /// Values by name. Multi-line values contain newlines.
     values: BTreeMap<String, String>,
-    /// The last number drawn. The same file gives the same numbers.
+    /// State of the random generator. The same file always yields the same numbers.
     drawn: u64,
 }
 
-/// What the ready-made names need to know.
+/// Context for built-in variables.
 pub(super) struct Here<'a> {
-    /// The file that is read.
+    /// The file being parsed.
     pub(super) file: &'a str,
-    /// For whom it is read.
+    /// The host it is parsed for.
     pub(super) host: Option<&'a str>,
 }
 
-/// A name in a line, and what comes there instead.
+/// A variable reference and its replacement.
 pub(super) struct Use {
-    /// Its first byte, and the first behind it.
+    /// Byte range of the reference.
     pub(super) span: std::ops::Range<usize>,
-    /// What it stands for.
+    /// Replacement text.
     pub(super) value: String,
-    /// Whether names in the value are looked up, too.
+    /// Whether variables in the value are substituted too.
     pub(super) is_text: bool,
-    /// Whether it is the folder of the file.
+    /// Whether it is `_PWD`, the file's directory.
     pub(super) is_folder: bool,
 }
 
 impl Names {
-    /// Let a name stand for something.
+    /// Defines a variable.
     pub(super) fn set(&mut self, name: &str, value: &str) {
         self.values.insert(name.to_owned(), value.to_owned());
     }
 
-    /// The first name behind `from` that stands for something. Others stay: a script's line may have its own.
+    /// Finds the first defined variable at or after `from`. Undefined ones are left alone, since
+    /// they may belong to a script.
     pub(super) fn find(&mut self, line: &str, from: usize, here: &Here<'_>) -> Option<Use> {
         let dollars = line[from..].match_indices('$').map(|(at, _)| from + at);
         for start in dollars {
@@ -54,7 +56,7 @@ impl Names {
                 },
                 None => {
                     let end = rest.find(|c: char| !is_name(c)).unwrap_or(rest.len());
-                    // Without braces a blank must follow, else keepalived does not take it for a name.
+                    // Without braces, keepalived recognizes a variable only before whitespace.
                     if !rest[end..].chars().next().is_none_or(char::is_whitespace) {
                         continue;
                     }
@@ -84,13 +86,13 @@ impl Names {
         None
     }
 
-    /// What keepalived defines itself.
+    /// Returns the value of a built-in keepalived variable.
     fn ready(&mut self, name: &str, here: &Here<'_>) -> Option<String> {
         let mut words = name.split_whitespace();
         let value = match words.next()? {
             "_PWD" => folder(here.file),
             "_INSTANCE" => here.host?.split('.').next()?.to_owned(),
-            // Characters that would begin a comment.
+            // Characters that would otherwise start a comment.
             "_HASH" => "#".to_owned(),
             "_BANG" => "!".to_owned(),
             "_RANDOM" => {
@@ -103,7 +105,8 @@ impl Names {
         words.next().is_none().then_some(value)
     }
 
-    /// A number that looks like any other. (Knuth, "Seminumerical Algorithms", 3.3.4, line 26.)
+    /// Returns a pseudorandom number from a linear congruential generator. (Knuth, "Seminumerical
+    /// Algorithms", 3.3.4, line 26.)
     fn draw(&mut self, from: u32, to: u32) -> String {
         self.drawn = self
             .drawn
@@ -124,12 +127,12 @@ fn folder(file: &str) -> String {
         .to_owned()
 }
 
-/// What a name is made of.
+/// Whether `c` is valid in a variable name.
 fn is_name(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
-/// `$NAME=value`.
+/// Parses `$NAME=value`.
 pub(super) fn definition(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.strip_prefix('$')?.split_once('=')?;
     let name = name.trim_end();

@@ -1,18 +1,18 @@
-//! Where something stands in a file, and what is wrong there.
+//! Source locations and parse errors.
 
 use std::fmt;
 
 /// A line of a file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// Its name.
+    /// File name.
     pub file: String,
-    /// Counted from 1.
+    /// Line number, starting at 1.
     pub line: u32,
 }
 
 impl Place {
-    /// That line of that file.
+    /// Creates a location.
     pub fn new(file: &str, line: u32) -> Self {
         Place {
             file: file.to_owned(),
@@ -27,25 +27,25 @@ impl fmt::Display for Place {
     }
 }
 
-/// A file that can't be read.
+/// A configuration parse error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{at}: {message}")]
 pub struct Broken {
-    /// Where it stands.
+    /// Location of the error.
     pub at: Place,
-    /// What is wrong there.
+    /// Description of the problem.
     pub message: String,
-    /// What helps.
+    /// Hint on how to fix it.
     pub cure: Option<String>,
 }
 
 impl Broken {
-    /// Something is wrong in that line.
+    /// Creates an error at a file and line.
     pub fn new(file: &str, line: u32, message: impl Into<String>) -> Self {
         Broken::at(&Place::new(file, line), message)
     }
 
-    /// The same, where the place is known.
+    /// Creates an error at a location.
     pub fn at(at: &Place, message: impl Into<String>) -> Self {
         Broken {
             at: at.clone(),
@@ -54,7 +54,7 @@ impl Broken {
         }
     }
 
-    /// With what helps.
+    /// Adds a hint.
     #[must_use]
     pub fn cure(mut self, cure: impl Into<String>) -> Self {
         self.cure = Some(cure.into());

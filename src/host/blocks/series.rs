@@ -1,23 +1,24 @@
-//! A line for each of several values: `~SEQ(VAR, [START, [STEP,]] END)`, `~SEQx` with hexadecimal digits, `~LST(VAR, A, B)`,
-//! and `~LST({V, W}, {A, B}, {C, D})` for several names at once.
+//! Directives that repeat a line for several values: `~SEQ(VAR, [START, [STEP,]] END)`, `~SEQx` for
+//! hexadecimal, `~LST(VAR, A, B)`, and `~LST({V, W}, {A, B}, {C, D})` for several variables at
+//! once.
 
 use super::{Broken, Place};
 
-/// Values that a line may be written for.
+/// Maximum number of values per directive.
 pub(super) const VALUES: usize = 1 << 16;
 
-/// What a line begins with that is written several times.
+/// A parsed repetition directive.
 #[derive(Debug, PartialEq)]
 pub(super) struct Series<'l> {
-    /// The names that get a value each.
+    /// Variables to assign.
     pub(super) names: Vec<&'l str>,
-    /// For each line the values, in the order of the names.
+    /// Values of each repetition, in the order of `names`.
     pub(super) values: Vec<Vec<String>>,
-    /// What is written for them.
+    /// The line to repeat.
     pub(super) line: &'l str,
 }
 
-/// Reads the beginning of a line, if it is one of these.
+/// Parses a repetition directive at the start of a line, if there is one.
 pub(super) fn read<'l>(at: &Place, line: &'l str) -> Result<Option<Series<'l>>, Broken> {
     let Some((word, rest)) = line.strip_prefix('~').and_then(|rest| rest.split_once('(')) else {
         return Ok(None);
@@ -90,7 +91,7 @@ fn sequence(inner: &str, in_hex: bool) -> Result<Found<'_>, String> {
     Ok((vec![name], values))
 }
 
-/// A number as C has them: `0x10` and `020` are 16.
+/// Parses a C-style integer: `0x10` and `020` are 16.
 fn number(text: &str) -> Result<i64, String> {
     let (sign, digits) = match text.strip_prefix('-') {
         Some(digits) => (-1, digits),
@@ -101,7 +102,7 @@ fn number(text: &str) -> Result<i64, String> {
         None if digits.len() > 1 && digits.starts_with('0') => (8, digits),
         None => (10, digits),
     };
-    // No file counts further, and steps can't run over.
+    // This limit is ample and prevents overflow while stepping.
     let number = i64::from_str_radix(digits, radix)
         .ok()
         .filter(|it| (0..1 << 40).contains(it));
@@ -127,7 +128,7 @@ fn list(inner: &str) -> Result<Found<'_>, String> {
     Ok((names, values.into_iter().map(owned).collect()))
 }
 
-/// What stands between commas; those within braces are together.
+/// Splits at commas, grouping items within braces.
 fn items(inner: &str) -> Result<Vec<Vec<&str>>, String> {
     let mut found = Vec::new();
     let mut rest = inner.trim();

@@ -1,5 +1,5 @@
-//! What counts. One that stands alone is made of atomics, for a thread that must not wait for anybody; one of each kind, by
-//! its labels, has a lock that is held for as long as it takes to add.
+//! Counters and histograms. Unlabelled metrics use atomics, for threads that must not block;
+//! labelled ones take a lock only for the update.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use super::family::{Family, Kind, Sample, Spread, Value};
 
-/// No histogram has more bounds.
+/// Maximum number of histogram bounds.
 const MOST: usize = 16;
 
-/// Sums are kept in millionths, since there are no atomic fractions.
+/// Sums are stored in millionths, since there are no atomic floats.
 const PARTS: f64 = 1e6;
 
-/// Only grows.
+/// A monotonic counter.
 #[derive(Debug)]
 pub struct Counter {
     name: &'static str,
@@ -23,7 +23,7 @@ pub struct Counter {
 }
 
 impl Counter {
-    /// One at 0. The name has no `_total`: whoever writes it puts that there.
+    /// Creates a counter at 0. The exporter appends `_total` to the name.
     pub const fn new(name: &'static str, help: &'static str) -> Self {
         Self {
             name,
@@ -32,19 +32,19 @@ impl Counter {
         }
     }
 
-    /// Once more.
+    /// Increments the counter.
     pub fn add(&self) {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// As it is now.
+    /// Returns a snapshot.
     pub fn read(&self) -> Family {
         let count = self.count.load(Ordering::Relaxed) as f64;
         Family::new(self.name, self.help, Kind::Counter).with(&[], count)
     }
 }
 
-/// How often something took how long.
+/// A histogram of observed values.
 #[derive(Debug)]
 pub struct Histogram {
     name: &'static str,
@@ -55,7 +55,7 @@ pub struct Histogram {
 }
 
 impl Histogram {
-    /// An empty one with these bounds, in ascending order.
+    /// Creates an empty histogram with these ascending bounds.
     pub const fn new(name: &'static str, help: &'static str, bounds: &'static [f64]) -> Self {
         assert!(bounds.len() <= MOST, "it has place for so many bounds");
         Self {
@@ -67,7 +67,7 @@ impl Histogram {
         }
     }
 
-    /// One more.
+    /// Records a value.
     pub fn add(&self, value: f64) {
         let at = place(self.bounds, value);
         self.counts[at].fetch_add(1, Ordering::Relaxed);
@@ -75,12 +75,12 @@ impl Histogram {
         self.sum.fetch_add(parts, Ordering::Relaxed);
     }
 
-    /// One more that took so long.
+    /// Records a duration.
     pub fn took(&self, time: Duration) {
         self.add(time.as_secs_f64());
     }
 
-    /// As it is now.
+    /// Returns a snapshot.
     pub fn read(&self) -> Family {
         let counts = self.counts[..=self.bounds.len()].iter();
         let spread = Spread {
@@ -97,13 +97,13 @@ impl Histogram {
     }
 }
 
-/// In which interval it lies; a bound belongs to the one below it.
+/// Returns the bucket index. Upper bounds are inclusive.
 fn place(bounds: &[f64], value: f64) -> usize {
     bounds.partition_point(|bound| *bound < value)
 }
 
-/// One for each combination of labels that came up. Their values must be bounded by the configuration: nodes, resources,
-/// agents, fixed words.
+/// A metric with one series per label combination. Label values must be bounded by the
+/// configuration: nodes, resources, agents or constants.
 #[derive(Debug)]
 pub struct By<const N: usize, T> {
     name: &'static str,
@@ -130,7 +130,7 @@ impl<const N: usize, T> By<N, T> {
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeMap<[String; N], T>> {
-        // Whatever panicked, numbers are whole.
+        // The values stay consistent even after a panic.
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -150,7 +150,7 @@ impl<const N: usize, T> By<N, T> {
 }
 
 impl<const N: usize> By<N, u64> {
-    /// Counters with these labels.
+    /// Creates a labelled counter.
     pub const fn counters(
         name: &'static str,
         help: &'static str,
@@ -159,19 +159,19 @@ impl<const N: usize> By<N, u64> {
         Self::empty(name, help, labels, &[])
     }
 
-    /// Once more with these values.
+    /// Increments the series with these label values.
     pub fn add(&self, values: [&str; N]) {
         *self.known().entry(values.map(str::to_owned)).or_default() += 1;
     }
 
-    /// As they are now.
+    /// Returns a snapshot.
     pub fn read(&self) -> Family {
         self.family(Kind::Counter, |count| Value::Number(*count as f64))
     }
 }
 
 impl<const N: usize> By<N, Spread> {
-    /// Histograms with these labels and bounds.
+    /// Creates a labelled histogram.
     pub const fn histograms(
         name: &'static str,
         help: &'static str,
@@ -181,7 +181,7 @@ impl<const N: usize> By<N, Spread> {
         Self::empty(name, help, labels, bounds)
     }
 
-    /// One more that took so long.
+    /// Records a duration.
     pub fn took(&self, values: [&str; N], time: Duration) {
         let mut known = self.known();
         let spread = known
@@ -196,7 +196,7 @@ impl<const N: usize> By<N, Spread> {
         spread.sum += value;
     }
 
-    /// As they are now.
+    /// Returns a snapshot.
     pub fn read(&self) -> Family {
         self.family(Kind::Histogram, |spread| Value::Spread(spread.clone()))
     }
@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_took_as_long_as_a_bound_lies_below_it() {
+    fn bucket_upper_bounds_are_inclusive() {
         let times = Histogram::new("t", "T.", &[0.1, 1.0]);
         for value in [0.05, 0.1, 0.5, 3.0] {
             times.add(value);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn each_combination_of_labels_counts_for_itself() {
+    fn label_combinations_are_counted_separately() {
         let failures: By<2, u64> = By::counters("f", "F.", ["node", "why"]);
         failures.add(["n1", "late"]);
         failures.add(["n1", "late"]);

@@ -1,64 +1,64 @@
-//! Samples as values: what a daemon counted travels to whoever serves it in this form, names and explanations included, so that
-//! a daemon may count more than the release of the other one knows.
+//! Metric samples as sent from the daemon to the exporter. They include names and help texts, so a
+//! daemon can report metrics that an older exporter does not know.
 
 use serde::{Deserialize, Serialize};
 
-/// Samples that mean the same thing.
+/// A metric family: samples with the same name.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Family {
-    /// Its name; for a counter without `_total`.
+    /// Metric name; for a counter, without `_total`.
     pub name: String,
-    /// What it means, in a sentence.
+    /// Help text.
     pub help: String,
-    /// How it behaves.
+    /// Metric type.
     pub kind: Kind,
-    /// One for each combination of labels.
+    /// One sample per label combination.
     pub samples: Vec<Sample>,
 }
 
-/// How a family behaves.
+/// Type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// It goes up and down.
+    /// A value that goes up and down.
     Gauge,
-    /// It only grows.
+    /// A value that only increases.
     Counter,
-    /// How often something had which size.
+    /// A distribution of observed values.
     Histogram,
 }
 
-/// One value.
+/// One sample of a metric.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
-    /// Names and values, in an order that is the same for all samples of a family.
+    /// Label names and values, in the same order for all samples of a family.
     pub labels: Vec<(String, String)>,
     /// The value.
     pub value: Value,
 }
 
-/// What a sample holds.
+/// Value of a sample.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Value {
-    /// Of gauges and counters.
+    /// Value of a gauge or counter.
     Number(f64),
-    /// Of histograms.
+    /// Value of a histogram.
     Spread(Spread),
 }
 
-/// How often something had which size.
+/// Buckets and sum of a histogram.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Spread {
     /// Upper bounds, ascending.
     pub bounds: Vec<f64>,
-    /// How many lie between each bound and the one before it; the last ones lie above all bounds.
+    /// Non-cumulative count of each bucket. The last bucket is above all bounds.
     pub counts: Vec<u64>,
-    /// All sizes together.
+    /// Sum of all observed values.
     pub sum: f64,
 }
 
 impl Family {
-    /// An empty one.
+    /// Creates an empty family.
     pub fn new(name: &str, help: &str, kind: Kind) -> Self {
         Self {
             name: name.to_owned(),
@@ -68,12 +68,12 @@ impl Family {
         }
     }
 
-    /// An empty one whose values go up and down.
+    /// Creates an empty gauge family.
     pub fn gauge(name: &str, help: &str) -> Self {
         Self::new(name, help, Kind::Gauge)
     }
 
-    /// One more value.
+    /// Adds a sample.
     pub fn add(&mut self, labels: &[(&str, &str)], value: f64) {
         let labels = labels.iter();
         self.samples.push(Sample {
@@ -84,7 +84,7 @@ impl Family {
         });
     }
 
-    /// The same with one more value.
+    /// Adds a sample, in builder style.
     #[must_use]
     pub fn with(mut self, labels: &[(&str, &str)], value: f64) -> Self {
         self.add(labels, value);

@@ -1,7 +1,11 @@
-//! What this program counts of itself while it works, for whoever serves metrics.
-//! Enters: what happened and how long it took, in one line where it happens; never from a pure machine, but from its shell.
-//! Leaves: families of samples, as values that travel. Nothing is written as text here.
-//! May touch: nothing; atomics and short locks, so that nobody waits for a scrape.
+//! Internal metrics, collected for the exporter.
+//!
+//! Inputs: events and durations, recorded where they occur by drivers, never by pure state
+//! machines.
+//!
+//! Outputs: serializable metric families; no text formatting.
+//!
+//! Side effects: none beyond atomics and short locks, so a scrape blocks nothing.
 
 mod cell;
 mod family;
@@ -9,64 +13,64 @@ mod family;
 pub use cell::{By, Counter, Histogram};
 pub use family::{Family, Kind, Sample, Spread, Value};
 
-/// Bounds for what takes milliseconds to minutes, in seconds.
+/// Bucket bounds for durations from milliseconds to minutes, in seconds.
 const TIMES: &[f64] = &[
     0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0,
 ];
 
-/// Bounds for what waits for disks, in seconds.
+/// Bucket bounds for disk latency, in seconds.
 const DISK_TIMES: &[f64] = &[
     0.00025, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
 ];
 
-/// Another node leads.
+/// Leader changes.
 pub static LEADER_CHANGES: Counter = Counter::new(
     "systole_leader_changes",
     "Changes of the leader that this node saw.",
 );
 
-/// How close it was each time.
+/// Remaining fraction of the lease at each renewal.
 pub static LEASE_MARGIN: Histogram = Histogram::new(
     "systole_lease_margin_ratio",
     "Part of this node's lease that was left when it was renewed.",
     &[0.05, 0.1, 0.2, 0.33, 0.5, 0.67, 0.8, 0.9, 1.0],
 );
 
-/// The lease ran out.
+/// Lease expirations.
 pub static LEASE_LOSSES: Counter = Counter::new(
     "systole_lease_losses",
     "Times that this node's lease ran out.",
 );
 
-/// By peer, on the leader.
+/// Heartbeat timeouts by peer. Leader only.
 pub static SUSPICIONS: By<1, u64> = By::counters(
     "systole_suspicions",
     "Times that this node, as the leader, found another one silent for too long.",
     ["peer"],
 );
 
-/// By peer, on the leader.
+/// Withdrawn suspicions by peer. Leader only.
 pub static WITHDRAWN: By<1, u64> = By::counters(
     "systole_suspicions_withdrawn",
     "Times that a silent node was heard again before it was given up: failovers that were nearly for nothing.",
     ["peer"],
 );
 
-/// By node and by how its loss was proven.
+/// Node losses by node and type of proof.
 pub static NODE_LOSSES: By<2, u64> = By::counters(
     "systole_node_losses",
     "Losses of nodes that were proven, and recovered from, while this node watched.",
     ["node", "proof"],
 );
 
-/// By node and result.
+/// Fencing operations by target and result.
 pub static FENCING: By<2, u64> = By::counters(
     "systole_fencing",
     "Fencing that this node saw to, by whom it was for and how it ended.",
     ["node", "result"],
 );
 
-/// By node.
+/// Fencing duration by target.
 pub static FENCING_TIME: By<1, Spread> = By::histograms(
     "systole_fencing_seconds",
     "How long fencing took that this node saw to.",
@@ -74,42 +78,42 @@ pub static FENCING_TIME: By<1, Spread> = By::histograms(
     TIMES,
 );
 
-/// On the leader.
+/// Commit latency. Leader only.
 pub static COMMIT: Histogram = Histogram::new(
     "systole_commit_seconds",
     "A write of this node as the leader, from the proposal until a majority has it.",
     DISK_TIMES,
 );
 
-/// What each step of a failover waits for.
+/// Log sync latency, which every step of a failover incurs.
 pub static DISK_SYNC: Histogram = Histogram::new(
     "systole_disk_sync_seconds",
     "One write of the log, until this node's disk has it for good.",
     DISK_TIMES,
 );
 
-/// The policy thinks.
+/// Policy engine run time.
 pub static DECISION: Histogram = Histogram::new(
     "systole_decision_seconds",
     "One decision of the policy, on this node as the leader.",
     TIMES,
 );
 
-/// By how they ended.
+/// Transitions by result.
 pub static TRANSITIONS: By<1, u64> = By::counters(
     "systole_transitions",
     "Plans that this node walked as the leader, by how they ended.",
     ["result"],
 );
 
-/// From its plan to its end.
+/// Transition duration.
 pub static TRANSITION_TIME: Histogram = Histogram::new(
     "systole_transition_seconds",
     "How long it took to walk a plan.",
     TIMES,
 );
 
-/// By agent, not by resource: there are few of them.
+/// Action duration by agent rather than resource, to keep cardinality low.
 pub static ACTIONS: By<2, Spread> = By::histograms(
     "systole_action_seconds",
     "How long agents took on this node.",
@@ -117,35 +121,35 @@ pub static ACTIONS: By<2, Spread> = By::histograms(
     TIMES,
 );
 
-/// By resource, action and reason.
+/// Action failures by resource, action and reason.
 pub static ACTION_FAILURES: By<3, u64> = By::counters(
     "systole_action_failures",
     "Agents that failed on this node, by why: their exit status, their time limit, or that they are not installed.",
     ["resource", "action", "reason"],
 );
 
-/// By resource.
+/// Virtual address activations by resource.
 pub static ADDRESS_MOVES: By<1, u64> = By::counters(
     "systole_address_moves",
     "Times that a virtual address began to answer on this node.",
     ["resource"],
 );
 
-/// By queue.
+/// Waits on a full queue, by queue.
 pub static QUEUE_FULL: By<1, u64> = By::counters(
     "systole_queue_full",
     "Times that somebody had to wait because a queue was full.",
     ["queue"],
 );
 
-/// By how they ended.
+/// Unconfirmed changes by outcome.
 pub static TRIALS: By<1, u64> = By::counters(
     "systole_trials",
     "Changes on trial that ended by way of this node: confirmed, returned by somebody, or expired.",
     ["end"],
 );
 
-/// Everything that was counted since this program started.
+/// Returns all metrics collected since the process started.
 pub fn read() -> Vec<Family> {
     vec![
         LEADER_CHANGES.read(),
@@ -174,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_name_is_there_once_and_means_one_thing() {
+    fn metric_names_are_unique_and_well_formed() {
         let all = read();
         let mut names: Vec<&str> = all.iter().map(|family| family.name.as_str()).collect();
         names.sort_unstable();
@@ -182,7 +186,7 @@ mod tests {
         names.dedup();
         assert_eq!(names.len(), before);
         for family in &all {
-            // The suffix is the writer's.
+            // The exporter adds the suffix.
             assert!(!family.name.ends_with("_total"), "{}", family.name);
             assert!(family.help.ends_with('.'), "{}", family.name);
         }

@@ -1,13 +1,13 @@
-//! Every record on disk carries a digest over its place and its content, so that a flipped bit, a torn
-//! write or a record in the wrong place is noticed before anyone believes it. MD5 guards against
-//! accidents here, not against people: whoever can write this file owns the node anyway.
+//! Checksummed records. Each carries a digest of its location and content, which detects bit flips,
+//! torn writes and misplaced records before use. MD5 protects against corruption here, not
+//! tampering: an attacker who can write the file already controls the node.
 
 use md5::{Digest, Md5};
 
-/// Bytes of the digest in front of each record.
+/// Length of the digest that precedes each record, in bytes.
 pub const SEAL: usize = 16;
 
-/// Puts a digest over `place` and `content` in front of `content`.
+/// Prepends a digest of `place` and `content` to `content`.
 pub fn seal(place: &str, content: &[u8]) -> Vec<u8> {
     let mut sealed = Vec::with_capacity(SEAL + content.len());
     sealed.extend_from_slice(&digest(place, content));
@@ -15,7 +15,7 @@ pub fn seal(place: &str, content: &[u8]) -> Vec<u8> {
     sealed
 }
 
-/// The content of a sealed record, or what is wrong with it.
+/// Verifies a record and returns its content, or a description of the corruption.
 pub fn unseal<'a>(place: &str, sealed: &'a [u8]) -> Result<&'a [u8], String> {
     let Some((seal, content)) = sealed.split_at_checked(SEAL) else {
         return Err(format!("only {} bytes long", sealed.len()));
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flipped_bit_or_another_place_is_noticed() {
+    fn detects_bit_flips_and_wrong_location() {
         let sealed = seal("log 7", b"content");
         assert_eq!(unseal("log 7", &sealed), Ok(&b"content"[..]));
         assert!(unseal("log 8", &sealed).is_err());

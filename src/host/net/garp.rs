@@ -1,6 +1,5 @@
-//! Gratuitous ARP: "10.0.0.9 is at my MAC", said to everybody. Some switches and hosts learn only from requests,
-//! some only from replies, so each announcement is one frame of each. The same socket asks whether an address is
-//! taken.
+//! Gratuitous ARP. Some switches and hosts learn only from requests and others only from replies,
+//! so each announcement sends one of each. The same socket probes for duplicate addresses.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::{IntoRawFd, OwnedFd};
@@ -23,27 +22,27 @@ const REQUEST: u16 = 1;
 const REPLY: u16 = 2;
 const ARP: u16 = 0x0806;
 
-/// Frames leave here: a packet socket on one interface.
+/// A packet socket on one interface.
 pub struct Wire {
     mac: Mac,
-    /// This machine passes on packets of IPv6.
+    /// Whether this host forwards IPv6 packets.
     is_router: bool,
     tx: Box<dyn DataLinkSender>,
     rx: Box<dyn DataLinkReceiver>,
-    /// The same socket once more, see [`Wire::into_socket`].
+    /// Duplicate of the socket; see [`Wire::into_socket`].
     socket: OwnedFd,
 }
 
 /// Failed to send frames on an interface.
 #[derive(Debug, thiserror::Error)]
 pub enum WireError {
-    /// Nobody is told there.
+    /// The interface is not Ethernet.
     #[error("failed to announce on interface {0}: it has no Ethernet address")]
     NotEthernet(String),
-    /// The kernel refuses the socket.
+    /// The socket could not be opened.
     #[error("failed to open a packet socket on interface {0}: {1}")]
     Open(String, std::io::Error),
-    /// The frame did not leave.
+    /// The frame could not be sent.
     #[error("failed to send an announcement: {0}")]
     Send(std::io::Error),
 }
@@ -52,15 +51,15 @@ impl Wire {
     /// Opens the interface.
     ///
     /// # Errors
-    /// Says why it can't be used.
+    /// Fails if it is not Ethernet or the socket cannot be opened.
     pub fn open(link: &SeenLink) -> Result<Self, WireError> {
         Self::open_for(link, ChannelType::Layer2)
     }
 
-    /// Opens the interface to hear ARP alone, for who listens for long: whatever else comes is not copied.
+    /// Opens the interface for ARP only, so that a long-running listener is not sent other traffic.
     ///
     /// # Errors
-    /// Says why it can't be used.
+    /// Fails if it is not Ethernet or the socket cannot be opened.
     pub fn listen(link: &SeenLink) -> Result<Self, WireError> {
         Self::open_for(link, ChannelType::Layer3(ARP))
     }
@@ -104,13 +103,13 @@ impl Wire {
         }
     }
 
-    /// The socket, still open. Who closes a packet socket last waits about 10 ms for the kernel (an RCU grace
-    /// period); `start` hands that wait to the announcer.
+    /// Returns the open socket. The last close of a packet socket blocks for about 10 ms (an RCU
+    /// grace period); `start` leaves that wait to the announcer.
     pub fn into_socket(self) -> OwnedFd {
         self.socket
     }
 
-    /// Tells everybody on the link, once in each form.
+    /// Announces the address on the link, once in each frame format.
     pub fn announce(&mut self, ip: IpAddr) -> Result<(), WireError> {
         match ip {
             IpAddr::V4(ip) => {
@@ -121,7 +120,7 @@ impl Wire {
         }
     }
 
-    /// Asks three times who has the address; the first foreign answer is returned.
+    /// Sends three ARP probes and returns the MAC of the first other host that answers.
     pub fn who_has(&mut self, ip: Ipv4Addr) -> Result<Option<Mac>, WireError> {
         for _ in 0..3 {
             self.ask(ip)?;
@@ -135,18 +134,19 @@ impl Wire {
         Ok(None)
     }
 
-    /// Asks everybody who has the address, without claiming one.
+    /// Broadcasts an ARP probe, which does not claim an address.
     pub fn ask(&mut self, ip: Ipv4Addr) -> Result<(), WireError> {
         self.send(&arp(REQUEST, self.mac, Ipv4Addr::UNSPECIFIED, NOBODY, ip))
     }
 
-    /// Waits up to 20 ms for a frame; who, if it says that another machine has the address.
+    /// Waits up to 20 ms for a frame and returns the sender if another host claims the address.
     pub fn claim(&mut self, ip: Ipv4Addr) -> Option<Mac> {
         let (mac, claimed) = sender(self.rx.next().ok()?)?;
         (claimed == ip && mac != self.mac).then_some(mac)
     }
 
-    /// Waits up to 20 ms for a frame; who, if it asks for the address as [`Wire::ask`] does, without having one.
+    /// Waits up to 20 ms for a frame and returns the sender if it is a probe for the address, as
+    /// sent by [`Wire::ask`].
     pub fn asker(&mut self, ip: Ipv4Addr) -> Option<Mac> {
         let frame = self.rx.next().ok()?;
         let (mac, sender) = sender(frame)?;
@@ -154,10 +154,10 @@ impl Wire {
         (asks && frame.get(38..42)? == ip.octets()).then_some(mac)
     }
 
-    /// Tells who asked, and nobody else, that the address is here.
+    /// Sends a unicast reply to a probe.
     ///
     /// # Errors
-    /// The frame did not leave.
+    /// Fails if the frame cannot be sent.
     pub fn answer(&mut self, ip: Ipv4Addr, asker: Mac) -> Result<(), WireError> {
         let mut frame = arp(REPLY, self.mac, ip, asker, Ipv4Addr::UNSPECIFIED);
         frame[..asker.len()].copy_from_slice(&asker);
@@ -173,19 +173,19 @@ impl Wire {
     }
 }
 
-/// Whether this machine passes on packets of IPv6 that come by the interface.
+/// Whether IPv6 forwarding is enabled on the interface.
 pub(crate) fn forwards(nic: &str) -> bool {
     let file = format!("/proc/sys/net/ipv6/conf/{nic}/forwarding");
     std::fs::read_to_string(file).is_ok_and(|value| value.trim() != "0")
 }
 
-/// A MAC as people write it.
+/// Formats a MAC address as colon-separated hex.
 pub fn mac_text(mac: &Mac) -> String {
     mac.map(|b| format!("{b:02x}")).join(":")
 }
 
 fn announcement(operation: u16, mac: Mac, ip: Ipv4Addr) -> Vec<u8> {
-    // A reply that names somebody else is none about the sender itself (RFC 5944, 4.6).
+    // A gratuitous reply must name the sender as its target (RFC 5944, 4.6).
     let target = if operation == REPLY { mac } else { NOBODY };
     arp(operation, mac, ip, target, ip)
 }
@@ -201,11 +201,11 @@ fn arp(operation: u16, mac: Mac, sender: Ipv4Addr, target_mac: Mac, target: Ipv4
     frame.extend(sender.octets());
     frame.extend(target_mac);
     frame.extend(target.octets());
-    frame.resize(60, 0); // the shortest Ethernet frame
+    frame.resize(60, 0); // minimum Ethernet frame size
     frame
 }
 
-/// Who speaks in an ARP frame, if it is one.
+/// Returns the sender of an ARP frame, or `None` for other frames.
 fn sender(frame: &[u8]) -> Option<(Mac, Ipv4Addr)> {
     if frame.get(12..20)? != [0x08, 0x06, 0, 1, 0x08, 0, 6, 4] {
         return None;
@@ -223,9 +223,9 @@ mod tests {
 
     use super::*;
 
-    /// Read back by somebody else's parser.
+    /// Verifies the frames with an independent parser.
     #[test]
-    fn frames_say_the_address_is_here() {
+    fn announcements_are_valid_gratuitous_arp() {
         let mac = [2, 0, 0, 0, 0, 9];
         let ip = Ipv4Addr::new(10, 0, 0, 9);
         for (operation, expected) in [

@@ -1,21 +1,22 @@
-//! Addresses that end by themselves. Each is set for two seconds and renewed long before: where nobody does so any more, the kernel takes
-//! it away, and no process has to.
+//! Leased addresses. Each is set with a lifetime of two seconds and renewed well before that. If
+//! renewals stop, the kernel removes the address without help from any process.
 
 use super::link::{Kernel, LinkError, failed, fill};
 use super::seen::NewAddress;
 
-/// Seconds for which an address stays without a word.
+/// Lifetime of an address without renewal, in seconds.
 pub const LIFE_S: u32 = 2;
-/// After so long it is gone: the kernel looks once a second, and on a busy machine a little later.
+/// Time after which an unrenewed address is gone: the kernel checks once a second, later under
+/// load.
 pub const GONE_MS: u64 = 1000 * LIFE_S as u64 + 2000;
-/// Renewed so often: three times may fail.
+/// Renewal interval, which allows three renewals to fail.
 pub const RENEW_MS: u64 = 500;
 
 impl Kernel {
-    /// Sets an address for [`LIFE_S`], or gives it that much time once more.
+    /// Adds an address with lifetime [`LIFE_S`], or renews it.
     ///
     /// # Errors
-    /// Says what the kernel has against it.
+    /// Returns the kernel's error.
     pub async fn hold(&self, new: &NewAddress) -> Result<(), LinkError> {
         let new = NewAddress {
             valid_s: Some(LIFE_S),

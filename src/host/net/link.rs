@@ -1,4 +1,4 @@
-//! Netlink: what the kernel has, and the steps of a plan carried out. One socket, no helper programs.
+//! Reads network state and applies plan steps over one netlink socket, without helper programs.
 
 use std::fs::File;
 use std::io;
@@ -20,60 +20,62 @@ const EXISTS: i32 = 17;
 const NOT_AVAILABLE: i32 = 99;
 const FOREVER: u32 = u32::MAX;
 
-/// The kernel said no.
+/// A netlink operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
-    /// The user may not.
+    /// Insufficient privileges.
     #[error("failed to {what}: not permitted; run it as root (CAP_NET_ADMIN)")]
     Permission {
-        /// What was to be done.
+        /// The failed operation.
         what: String,
     },
-    /// Something else is against it.
+    /// Any other failure.
     #[error("failed to {what}: {cause}")]
     Refused {
-        /// What was to be done.
+        /// The failed operation.
         what: String,
-        /// The kernel's words.
+        /// The kernel's error message.
         cause: String,
     },
-    /// There is no way to the kernel.
+    /// The netlink socket could not be opened.
     #[error("failed to open a netlink socket: {0}")]
     Socket(io::Error),
 }
 
-/// One agent at a time takes addresses away in a network namespace; until the file is closed.
+/// Takes the lock that serializes address removal in this network namespace. It is held until the
+/// file is closed.
 pub fn lock() -> io::Result<File> {
-    // Every process of the namespace opens the same file, which nobody has to make or to remove.
+    // All processes in the namespace share this file, and it needs no creation or cleanup.
     let namespace = File::open("/proc/self/ns/net")?;
     namespace.lock()?;
     Ok(namespace)
 }
 
-/// Has the kernel keep what else is in the subnet when the first address of it goes; false where that can't be set.
+/// Enables `promote_secondaries`, so that removing a subnet's primary address keeps the others.
+/// Returns false if it cannot be set.
 pub fn promotes_secondaries(link: &SeenLink) -> bool {
     let file = format!("/proc/sys/net/ipv4/conf/{}/promote_secondaries", link.name);
     std::fs::read_to_string(&file).is_ok_and(|value| value.trim() == "1")
         || std::fs::write(&file, "1").is_ok()
 }
 
-/// A connection to the kernel, alive as long as the runtime.
+/// A netlink connection that lives as long as the runtime.
 pub struct Kernel {
     pub(super) handle: Handle,
 }
 
 impl Kernel {
-    /// Connects.
+    /// Opens the connection.
     ///
     /// # Errors
-    /// Says why there is no connection.
+    /// Fails if the netlink socket cannot be opened.
     pub fn connect() -> Result<Self, LinkError> {
         let (connection, handle, _) = rtnetlink::new_connection().map_err(LinkError::Socket)?;
         tokio::spawn(connection);
         Ok(Self { handle })
     }
 
-    /// Links and addresses; routes only when asked, tables can be long.
+    /// Reads links and addresses. Routes are read only on request, since the tables can be large.
     pub async fn seen(&self, routes_for: Option<IpAddr>) -> Result<Seen, LinkError> {
         let what = |what: &'static str| move |e| failed(what.to_owned(), &e);
         let links: Vec<LinkMessage> = self
@@ -120,10 +122,10 @@ impl Kernel {
         })
     }
 
-    /// Carries out one step.
+    /// Applies one step.
     ///
     /// # Errors
-    /// Says what the kernel has against it.
+    /// Returns the kernel's error.
     pub async fn apply(&self, step: &Step) -> Result<(), LinkError> {
         match step {
             Step::LinkUp { link } => {
@@ -179,7 +181,7 @@ pub(super) fn fill(message: &mut AddressMessage, new: &NewAddress) {
     if new.preferred_s.is_some() || new.valid_s.is_some() {
         let mut cache = CacheInfo::default();
         cache.ifa_valid = new.valid_s.unwrap_or(FOREVER);
-        // The kernel takes nothing that is preferred for longer than it is there.
+        // The kernel rejects a preferred lifetime above the valid lifetime.
         cache.ifa_preferred = new.preferred_s.unwrap_or(FOREVER).min(cache.ifa_valid);
         attributes.push(AddressAttribute::CacheInfo(cache));
     }
@@ -232,7 +234,7 @@ fn seen_address(message: &AddressMessage) -> Option<SeenAddress> {
     for attribute in &message.attributes {
         match attribute {
             AddressAttribute::Address(a) => ip = Some(*a),
-            // On point-to-point links Address is the other end.
+            // On point-to-point links, `Address` is the peer's address.
             AddressAttribute::Local(a) => local = Some(*a),
             AddressAttribute::Label(l) => label = Some(l.clone()),
             AddressAttribute::Broadcast(b) => broadcast = Some(*b),
@@ -267,7 +269,7 @@ fn seen_route(message: &RouteMessage) -> Option<SeenRoute> {
             RouteAttribute::Destination(RouteAddress::Inet6(ip)) => {
                 destination = Some((*ip).into())
             }
-            // What lies behind a gateway is not on the link.
+            // A destination behind a gateway is not on-link.
             RouteAttribute::Gateway(_) | RouteAttribute::Via(_) => return None,
             _ => {}
         }

@@ -1,7 +1,10 @@
-//! Interfaces, addresses and frames: what the agents of addresses and of virtual servers need of the kernel's network.
-//! Enters: what shall be there, and what is said to everybody.
-//! Leaves: what the kernel has; netlink requests; ARP and neighbour frames.
-//! May touch: netlink, packet sockets, the program `nft`, switches of interfaces below `/proc/sys/net`.
+//! Interfaces, addresses and frames: kernel networking for the address and load balancer agents.
+//!
+//! Inputs: desired addresses and announcements.
+//!
+//! Outputs: current kernel state; netlink requests; ARP and NDP frames.
+//!
+//! Side effects: netlink, packet sockets, `nft`, interface sysctls under `/proc/sys/net`.
 
 pub mod garp;
 pub mod lease;

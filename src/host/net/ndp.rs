@@ -9,11 +9,11 @@ const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 const ICMPV6: u8 = 58;
 const ADVERTISEMENT: u8 = 136;
 const OVERRIDE: u8 = 0x20;
-/// Who says it no longer is dropped as a default gateway by all neighbours (RFC 4861, 7.2.5).
+/// Router flag. If a router omits it, neighbours drop it as default gateway (RFC 4861, 7.2.5).
 const ROUTER: u8 = 0x80;
 const TARGET_MAC: u8 = 2;
 
-/// The whole Ethernet frame.
+/// Builds the complete Ethernet frame.
 pub(super) fn advertisement(mac: Mac, ip: Ipv6Addr, is_router: bool) -> Vec<u8> {
     let flags = if is_router {
         ROUTER | OVERRIDE
@@ -33,7 +33,7 @@ pub(super) fn advertisement(mac: Mac, ip: Ipv6Addr, is_router: bool) -> Vec<u8> 
     frame.extend([0x86, 0xdd]);
     frame.extend([0x60, 0, 0, 0]);
     frame.extend((message.len() as u16).to_be_bytes());
-    frame.extend([ICMPV6, 255]); // a hop limit of 255 proves that no router was between
+    frame.extend([ICMPV6, 255]); // a hop limit of 255 proves that the packet was not routed
     frame.extend(ip.octets());
     frame.extend(ALL_NODES.octets());
     frame.extend(message);
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn advertisement_is_read_by_another_parser() {
+    fn advertisement_is_accepted_by_independent_parser() {
         let ip: Ipv6Addr = "2001:db8::9".parse().unwrap();
         for (is_router, flags) in [(false, OVERRIDE), (true, ROUTER | OVERRIDE)] {
             let frame = advertisement([2, 0, 0, 0, 0, 9], ip, is_router);

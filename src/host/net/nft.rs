@@ -1,4 +1,4 @@
-//! The program `nft`: rules go to the kernel as text, in one transaction.
+//! Wrapper for `nft`, which applies a text of rules in one transaction.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,40 +6,40 @@ use std::time::Duration;
 
 use crate::process::{self, How, Spec};
 
-/// Where it may be: services often have no path to it.
+/// Candidate paths, since `nft` is often not in a service's `PATH`.
 const PROGRAMS: [&str; 4] = [
     "/usr/sbin/nft",
     "/sbin/nft",
     "/usr/local/sbin/nft",
     "/usr/bin/nft",
 ];
-/// The kernel answers at once, but may wait for another transaction.
+/// Timeout of `nft`, which may have to wait for another transaction.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// A listing is shorter, also with half a million connections.
+/// Output limit; enough to list half a million connections.
 const LISTING_BYTES: usize = 128 << 20;
 
-/// The program, found on this machine.
+/// The `nft` binary on this host.
 #[derive(Debug, Clone)]
 pub struct Nft {
     program: PathBuf,
 }
 
-/// Why `nft` did not do it.
+/// Error from running `nft`.
 #[derive(Debug, thiserror::Error)]
 pub enum NftError {
-    /// It is not installed.
+    /// `nft` is not installed.
     #[error("the program nft is missing; install the package nftables")]
     Missing,
-    /// The user may not.
+    /// Insufficient privileges.
     #[error("not permitted; run it as root (CAP_NET_ADMIN)")]
     Permission,
-    /// The first of its complaints.
+    /// The first line of its error output.
     #[error("{0}")]
     Refused(String),
 }
 
 impl NftError {
-    /// Whether what was named does not exist.
+    /// Whether the named object does not exist.
     pub fn is_absent(&self) -> bool {
         matches!(self, Self::Refused(cause) if cause.contains("No such file or directory"))
     }
@@ -52,28 +52,28 @@ impl From<NftError> for io::Error {
 }
 
 impl Nft {
-    /// Looks for the program.
+    /// Locates `nft`.
     ///
     /// # Errors
-    /// Says that it is missing.
+    /// Fails if it is not installed.
     pub fn find() -> Result<Self, NftError> {
         let mut programs = PROGRAMS.iter().map(PathBuf::from);
         let program = programs.find(|p| p.exists()).ok_or(NftError::Missing)?;
         Ok(Self { program })
     }
 
-    /// Carries out a text of rules: all of it, or nothing.
+    /// Applies a rule set atomically.
     ///
     /// # Errors
-    /// Says what `nft` or the kernel has against it.
+    /// Returns the error from `nft` or the kernel.
     pub async fn apply(&self, text: String) -> Result<(), NftError> {
         self.run(&["-f", "-"], Some(text)).await.map(drop)
     }
 
-    /// Asks, and returns what is printed.
+    /// Runs `nft` with these arguments and returns its output.
     ///
     /// # Errors
-    /// Says what `nft` or the kernel has against it.
+    /// Returns the error from `nft` or the kernel.
     pub async fn ask(&self, args: &[&str]) -> Result<String, NftError> {
         self.run(args, None).await
     }
@@ -100,7 +100,7 @@ impl Nft {
     }
 }
 
-/// `nft` adds the line that it means, and marks below it.
+/// Returns the first error line, without the source line and markers that follow it.
 fn first_complaint(stderr: &str) -> String {
     let mut lines = stderr.lines().map(str::trim).filter(|l| !l.is_empty());
     lines.next().unwrap_or("nft gave no reason").to_owned()

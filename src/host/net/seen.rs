@@ -1,97 +1,97 @@
-//! What the kernel has, and what may change there, as values.
+//! Types for the kernel's network state and changes to it.
 
 use std::net::{IpAddr, Ipv4Addr};
 
 /// An interface as the kernel describes it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SeenLink {
-    /// Its number.
+    /// Interface index.
     pub index: u32,
-    /// Its name.
+    /// Interface name.
     pub name: String,
-    /// Further names.
+    /// Alternative names.
     pub alternative_names: Vec<String>,
-    /// Its hardware address; empty where it has none.
+    /// Hardware address; empty if there is none.
     pub mac: Vec<u8>,
-    /// The administrator's switch.
+    /// Whether it is administratively up.
     pub up: bool,
-    /// The cable: `IFF_LOWER_UP`, and an operational state that isn't down.
+    /// Whether it has carrier: `IFF_LOWER_UP` is set and the operational state is not down.
     pub carrier: bool,
-    /// Its operational state, in the words of `ip link`.
+    /// Operational state, as shown by `ip link`.
     pub state: String,
-    /// Neither loopback, nor point to point, nor NOARP.
+    /// Whether it is a broadcast interface: not loopback, point-to-point or NOARP.
     pub broadcast: bool,
-    /// `lo` and its like.
+    /// Whether it is a loopback interface.
     pub loopback: bool,
-    /// Number of the interface that this one is on, as a macvlan is.
+    /// Index of the parent interface, for example of a macvlan.
     pub below: Option<u32>,
 }
 
 /// An address on an interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeenAddress {
-    /// Number of the interface.
+    /// Interface index.
     pub link: u32,
     /// The address.
     pub ip: IpAddr,
-    /// Length of the prefix.
+    /// Prefix length.
     pub prefix: u8,
-    /// Its label, with IPv4.
+    /// Label (IPv4 only).
     pub label: Option<String>,
-    /// Its broadcast address.
+    /// Broadcast address.
     pub broadcast: Option<Ipv4Addr>,
-    /// It goes with the first address of its subnet.
+    /// Whether it is a secondary address, removed along with its subnet's primary.
     pub secondary: bool,
-    /// Others are still asked whether they have it.
+    /// Whether duplicate address detection is in progress.
     pub tentative: bool,
-    /// Somebody else has it.
+    /// Whether duplicate address detection found a conflict.
     pub dad_failed: bool,
 }
 
-/// A route that names an interface.
+/// A route with an output interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeenRoute {
-    /// Number of the interface.
+    /// Interface index.
     pub link: u32,
-    /// Where it leads.
+    /// Destination network.
     pub destination: IpAddr,
-    /// Length of the prefix.
+    /// Prefix length.
     pub prefix: u8,
 }
 
-/// What the kernel has.
+/// Snapshot of the kernel's network state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Seen {
     /// All interfaces.
     pub links: Vec<SeenLink>,
     /// All addresses.
     pub addresses: Vec<SeenAddress>,
-    /// Routes, if they were asked for.
+    /// Routes, if requested.
     pub routes: Vec<SeenRoute>,
 }
 
 /// An address to be set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewAddress {
-    /// Number of the interface.
+    /// Interface index.
     pub link: u32,
     /// The address.
     pub ip: IpAddr,
-    /// Length of the prefix.
+    /// Prefix length.
     pub prefix: u8,
-    /// Its label, with IPv4.
+    /// Label (IPv4 only).
     pub label: Option<String>,
-    /// Its broadcast address.
+    /// Broadcast address.
     pub broadcast: Option<Ipv4Addr>,
-    /// New connections use it for so many seconds.
+    /// Preferred lifetime in seconds.
     pub preferred_s: Option<u32>,
-    /// The kernel takes it away after so many seconds.
+    /// Valid lifetime in seconds, after which the kernel removes the address.
     pub valid_s: Option<u32>,
-    /// Who set it, as a number that the kernel keeps.
+    /// Protocol number that records who added the address.
     pub proto: Option<u8>,
-    /// Set it without asking others.
+    /// Skip duplicate address detection.
     pub nodad: bool,
-    /// Set it without a route to its subnet.
+    /// Do not add a route to the subnet.
     pub noprefixroute: bool,
 }
 
@@ -100,19 +100,19 @@ pub struct NewAddress {
 pub enum Step {
     /// Bring an interface up.
     LinkUp {
-        /// Number of the interface.
+        /// Interface index.
         link: u32,
     },
-    /// Gone already is fine.
+    /// Remove an address. Succeeds if it is already absent.
     Remove {
-        /// Number of the interface.
+        /// Interface index.
         link: u32,
         /// The address.
         ip: IpAddr,
-        /// Length of the prefix.
+        /// Prefix length.
         prefix: u8,
     },
-    /// There already is fine.
+    /// Add an address. Succeeds if it already exists.
     Add(NewAddress),
 }
 
@@ -121,7 +121,7 @@ impl Seen {
         self.links.iter().find(|l| l.is_called(name))
     }
 
-    /// The link of an address, a route or a home.
+    /// Returns the link with this index, which must come from this snapshot.
     pub fn link(&self, index: u32) -> &SeenLink {
         self.links
             .iter()
@@ -131,8 +131,8 @@ impl Seen {
 }
 
 impl SeenLink {
-    /// Whether neighbours are told there who has an address: on Ethernet, not on point-to-point links, nor on InfiniBand, whose
-    /// neighbours find out when they ask.
+    /// Whether addresses are announced on this link. True for Ethernet; false for point-to-point
+    /// links and InfiniBand, whose neighbours learn by asking.
     pub fn is_ethernet(&self) -> bool {
         self.broadcast && self.mac.len() == 6
     }
@@ -142,7 +142,7 @@ impl SeenLink {
     }
 }
 
-/// The last address of a subnet that has one for everybody.
+/// Returns the subnet's broadcast address, if it has one.
 pub(crate) fn broadcast_of(ip: IpAddr, prefix: u8) -> Option<Ipv4Addr> {
     match ip {
         IpAddr::V4(ip) if prefix < 31 => Some(Ipv4Addr::from(u32::from(ip) | (u32::MAX >> prefix))),

@@ -1,43 +1,43 @@
-//! What an agent says about itself: one table of parameters and actions, printed as OCF meta-data.
+//! Agent metadata: a table of parameters and actions, rendered as OCF meta-data.
 
 use std::fmt::Write;
 
-/// One agent.
+/// Metadata of one agent.
 #[derive(Debug, Clone, Copy)]
 pub struct About {
-    /// As the cluster calls it.
+    /// Agent name.
     pub name: &'static str,
-    /// In one line.
+    /// One-line description.
     pub short: &'static str,
-    /// What it does.
+    /// Long description.
     pub long: &'static str,
-    /// All that it reads.
+    /// All parameters.
     pub parameters: &'static [Parameter],
-    /// What it is asked to do, and the attributes that go with it.
+    /// Advertised actions and their XML attributes.
     pub actions: &'static [(&'static str, &'static str)],
-    /// What only the agent itself is called for.
+    /// Internal actions, invoked only by the agent itself.
     pub own: &'static [&'static str],
 }
 
-/// One parameter.
+/// Metadata of one parameter.
 #[derive(Debug, Clone, Copy)]
 pub struct Parameter {
-    /// Without the prefix that it has in the environment.
+    /// Name, without the `OCF_RESKEY_` prefix.
     pub name: &'static str,
-    /// string, integer or boolean.
+    /// Type: string, integer or boolean.
     pub kind: &'static str,
-    /// What comes of silence.
+    /// Default value.
     pub default: Option<&'static str>,
-    /// In one line.
+    /// One-line description.
     pub short: &'static str,
-    /// What it does.
+    /// Long description.
     pub long: &'static str,
     required: bool,
     unique: bool,
     reloadable: bool,
 }
 
-/// A parameter that may be left out, and a change of which starts the resource anew.
+/// Creates an optional parameter whose change restarts the resource.
 pub const fn parameter(
     name: &'static str,
     kind: &'static str,
@@ -58,7 +58,7 @@ pub const fn parameter(
 }
 
 impl Parameter {
-    /// Nothing works without it.
+    /// Marks the parameter as required.
     pub const fn required(self) -> Self {
         Self {
             required: true,
@@ -66,7 +66,7 @@ impl Parameter {
         }
     }
 
-    /// No two resources may have the same.
+    /// Marks the parameter as unique among resources.
     pub const fn unique(self) -> Self {
         Self {
             unique: true,
@@ -74,7 +74,7 @@ impl Parameter {
         }
     }
 
-    /// A change of it disturbs nothing.
+    /// Marks the parameter as changeable without a restart.
     pub const fn reloadable(self) -> Self {
         Self {
             reloadable: true,
@@ -84,15 +84,15 @@ impl Parameter {
 }
 
 impl About {
-    /// Whether it can be called for this.
+    /// Whether the agent supports this action.
     pub(super) fn can(&self, action: &str) -> bool {
-        // The two names that older clusters use.
+        // Legacy action names used by older clusters.
         ["status", "reload"].contains(&action)
             || self.actions.iter().any(|(name, _)| *name == action)
             || self.own.contains(&action)
     }
 
-    /// What may be said to it.
+    /// Returns the usage line.
     pub(super) fn usage(&self) -> String {
         let names: Vec<&str> = self.actions.iter().map(|(name, _)| *name).collect();
         format!("usage: {} {}", self.name, names.join("|"))

@@ -1,8 +1,11 @@
-//! What resource agents share that are this program itself: how they are called, refuse, describe themselves, and leave a process
-//! behind that outlives the action.
-//! Enters: the command line and the environment of an action.
-//! Leaves: an exit status, the reason on standard error, meta-data on standard output.
-//! May touch: network namespaces that it is told to enter; it starts this program once more.
+//! Shared support for the built-in resource agents: invocation, errors, metadata, and helper
+//! processes that outlive an action.
+//!
+//! Inputs: the command line and environment of an action.
+//!
+//! Outputs: an exit status, the exit reason on standard error, meta-data on standard output.
+//!
+//! Side effects: enters network namespaces on request; spawns this binary.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -24,17 +27,17 @@ pub use about::{About, Parameter, parameter};
 /// The environment of an action.
 pub type Env = BTreeMap<String, String>;
 
-/// Why an action can't be done: an exit status and the reason that people read.
+/// A failed action: OCF exit status and a human-readable reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
-    /// What the cluster acts by.
+    /// OCF exit status.
     pub exit: OcfExit,
-    /// Nothing, if that is no news.
+    /// Exit reason; empty if there is nothing to report.
     pub reason: String,
 }
 
 impl Refusal {
-    /// Any status.
+    /// Creates an error with the given status.
     pub fn new(exit: OcfExit, reason: impl Into<String>) -> Self {
         Self {
             exit,
@@ -42,19 +45,19 @@ impl Refusal {
         }
     }
 
-    /// It did not work this time.
+    /// Creates a generic error (`OCF_ERR_GENERIC`).
     pub fn error(reason: impl Into<String>) -> Self {
         Self::new(OcfExit::ERROR, reason)
     }
 
-    /// The parameters can't work anywhere.
+    /// Creates an error for parameters that are invalid on every node (`OCF_ERR_CONFIGURED`).
     pub fn config(reason: impl Into<String>) -> Self {
         Self::new(OcfExit::NOT_CONFIGURED, reason)
     }
 }
 
-/// The words behind the agent's name, if the program was called as this agent: by that name (a link where OCF agents are found), or as
-/// `systole agent NAME ACTION`.
+/// Returns the agent's arguments if the binary was invoked as `agent`, either through a symlink of
+/// that name or as `systole agent NAME ACTION`.
 pub fn called_as<'a>(agent: &str, args: &'a [String]) -> Option<&'a [String]> {
     match args {
         [_, word, name, rest @ ..] if word == "agent" && name == agent => Some(rest),
@@ -63,8 +66,8 @@ pub fn called_as<'a>(agent: &str, args: &'a [String]) -> Option<&'a [String]> {
     }
 }
 
-/// Does what the agent was called for, and returns the exit status. Reasons go to standard error, what it says of itself to standard
-/// output; `run` does all that depends on the environment.
+/// Runs the requested action and returns the exit status. Exit reasons go to standard error and
+/// metadata to standard output; `run` handles all actions that depend on the environment.
 pub fn main(
     about: &About,
     rest: &[String],
@@ -92,7 +95,7 @@ pub fn main(
     u8::try_from(exit.0).unwrap_or(1)
 }
 
-/// The environment of this process.
+/// Returns the environment of this process.
 pub fn env() -> Env {
     let text = |text: &OsStr| text.to_string_lossy().into_owned();
     std::env::vars_os()
@@ -107,16 +110,16 @@ fn say(text: &str) -> Result<OcfExit, Refusal> {
     }
 }
 
-/// Whether a monitor only asks if the resource is here.
+/// Whether the monitor action is a probe.
 pub fn is_probe(env: &Env) -> bool {
     env.get("OCF_RESKEY_CRM_meta_interval")
         .is_some_and(|interval| interval == "0")
 }
 
-/// A parameter that is true or false; none if it is not given.
+/// Parses a boolean parameter. Returns `None` if it is unset.
 ///
 /// # Errors
-/// It is neither.
+/// Fails if the value is not a boolean.
 pub fn truth(name: &str, text: Option<&str>) -> Result<Option<bool>, Refusal> {
     let text = text.unwrap_or_default().trim();
     match text.to_ascii_lowercase().as_str() {
@@ -129,10 +132,10 @@ pub fn truth(name: &str, text: Option<&str>) -> Result<Option<bool>, Refusal> {
     }
 }
 
-/// Where a network namespace is found.
+/// Returns the path of a named network namespace.
 ///
 /// # Errors
-/// None can have this name.
+/// Fails if the name is invalid.
 pub fn namespace(name: &str) -> Result<PathBuf, Refusal> {
     match name.contains('/') || name.starts_with('.') {
         false => Ok(Path::new("/run/netns").join(name)),
@@ -142,10 +145,10 @@ pub fn namespace(name: &str) -> Result<PathBuf, Refusal> {
     }
 }
 
-/// Takes this process into a network namespace, before anything is opened.
+/// Moves this process into a network namespace. Call before opening any socket.
 ///
 /// # Errors
-/// There is none of this name (then nothing runs there either), or it may not be entered.
+/// Fails if the namespace does not exist (so nothing runs there) or cannot be entered.
 pub fn enter(name: &str) -> Result<(), Refusal> {
     let path = namespace(name)?;
     let file = File::open(&path).map_err(|e| {
@@ -169,8 +172,8 @@ pub fn enter(name: &str) -> Result<(), Refusal> {
     })
 }
 
-/// The program once more, as this agent with these words, to be started and not waited for. It hears and says nothing. It should leave
-/// the session of the action at once ([`leave`]): the end of that is not its own.
+/// Builds a command that runs this binary as `agent` in the background, with all standard streams
+/// on `/dev/null`. The child should call [`leave`] immediately so that it survives the action.
 pub fn lasting(agent: &str, words: &[&str]) -> Command {
     #[expect(
         clippy::disallowed_methods,
@@ -188,8 +191,8 @@ pub fn lasting(agent: &str, words: &[&str]) -> Command {
     command
 }
 
-/// Out of the session and process group of the action that started this process.
+/// Detaches from the session and process group of the action that started this process.
 pub fn leave() {
-    // It fails only where we lead one already.
+    // Fails only if this process is already a group leader.
     let _ = rustix::process::setsid();
 }

@@ -1,8 +1,8 @@
-//! Who has a TCP port: what a daemon that can't listen tells the person who has to make room for it.
+//! Finds the process that holds a TCP port, for the error message of a failed bind.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// Why an address can't be listened on, who may be the cause, and what helps.
+/// Explains a failed bind: the cause, the process responsible if known, and a hint.
 pub fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> String {
     use std::io::ErrorKind::{AddrInUse, AddrNotAvailable, PermissionDenied};
     let port = address.port();
@@ -29,7 +29,7 @@ pub fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> String {
     }
 }
 
-/// The process that listens there, if it can be seen from here.
+/// Returns the PID and name of the listening process, if visible.
 fn holder(address: SocketAddr) -> Option<(i32, String)> {
     let inode = ["/proc/net/tcp", "/proc/net/tcp6"]
         .iter()
@@ -47,7 +47,7 @@ fn holder(address: SocketAddr) -> Option<(i32, String)> {
     })
 }
 
-/// The inode of the socket that listens at this address, or at all.
+/// Returns the inode of the socket that listens on this address or the wildcard address.
 fn listening(table: &str, address: SocketAddr) -> Option<u64> {
     table.lines().skip(1).find_map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
@@ -62,7 +62,7 @@ fn listening(table: &str, address: SocketAddr) -> Option<u64> {
     })
 }
 
-/// An address as the kernel writes it: words of 32 bits, each in the machine's own order.
+/// Parses an address from `/proc`: 32-bit words in native byte order.
 fn read_ip(hex: &str) -> Option<IpAddr> {
     let words: Option<Vec<u8>> = (0..hex.len())
         .step_by(8)
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_a_port_is_named() {
+    fn bind_error_names_port_holder() {
         for at in ["127.0.0.1:0", "[::1]:0", "0.0.0.0:0"] {
             let Ok(held) = std::net::TcpListener::bind(at) else {
                 eprintln!("skipped: {at} can't be listened on here");
@@ -94,7 +94,7 @@ mod tests {
             let mut address = held.local_addr().expect("it has one");
             let (pid, _) = holder(address).expect("it is this process");
             assert_eq!(u32::try_from(pid), Ok(std::process::id()), "{at}");
-            // Whoever listens everywhere is in the way of one address, too.
+            // A wildcard listener also blocks a specific address.
             if address.ip().is_unspecified() {
                 address.set_ip(Ipv4Addr::LOCALHOST.into());
             }
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_is_not_here_is_told_from_one_in_use() {
+    fn missing_address_is_distinguished_from_address_in_use() {
         let address: SocketAddr = "192.0.2.1:5405".parse().expect("an address");
         let error = std::net::TcpListener::bind(address).expect_err("nobody has it");
         let said = cannot_listen(address, &error);

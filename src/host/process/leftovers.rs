@@ -1,4 +1,5 @@
-//! Programs that nobody waits for any more: those that a daemon which died was running, and what left its process group.
+//! Kills orphaned processes: those left by a crashed daemon, and those that escaped their process
+//! group.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -6,7 +7,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal};
 
-/// A file that is there while a program runs.
+/// A registration file that exists while a program runs.
 pub(super) struct Registered(PathBuf);
 
 impl Registered {
@@ -24,7 +25,7 @@ impl Drop for Registered {
     }
 }
 
-/// Start time of a process in clock ticks since boot: tells it from a later one with the same number.
+/// Returns a process's start time in clock ticks since boot, which guards against PID reuse.
 fn started_at(pid: i32) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The name is in parentheses and may contain anything.
@@ -36,8 +37,8 @@ fn started_at(pid: i32) -> Option<u64> {
         .ok()
 }
 
-/// Kills the groups of programs that a daemon before us was running when it died: a start that goes on
-/// unseen could end after we have looked. Returns how many there were.
+/// Kills the process groups that a crashed daemon left running, since an untracked start could
+/// complete after the probe. Returns their number.
 pub fn kill_leftovers(register: &Path) -> usize {
     let mut killed = 0;
     for entry in std::fs::read_dir(register).into_iter().flatten().flatten() {
@@ -60,21 +61,22 @@ pub fn kill_leftovers(register: &Path) -> usize {
     killed
 }
 
-/// How often [`kill_marked`] looks at most, how often in vain, and what it waits in between.
+/// Limits of [`kill_marked`]: maximum scans, consecutive empty scans before it stops, and the scan
+/// interval.
 const LOOKS: usize = 50;
 const IN_VAIN: usize = 3;
 const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
 
-/// Processes that something started, told by what it gave them as their environment.
+/// Identifies processes by their environment variables.
 pub struct Marked<'a> {
-    /// A variable and its value, which all have.
+    /// A variable and value that every process must have.
     pub all: (&'a str, &'a str),
-    /// A variable, and the values of which each has one.
+    /// A variable that must have one of these values.
     pub each: (&'a str, Vec<&'a str>),
 }
 
 impl Marked<'_> {
-    /// Whether the environment of a process, as the kernel shows it, is of this kind.
+    /// Whether a `/proc/PID/environ` content matches.
     fn has(&self, environ: &[u8]) -> bool {
         let mut vars = environ.split(|byte| *byte == 0);
         let all = format!("{}={}", self.all.0, self.all.1);
@@ -86,12 +88,12 @@ impl Marked<'_> {
     }
 }
 
-/// Kills all of them, until none is found, and returns how many there were. For what is in no control group. Reads the
-/// environment of every process of the machine, and waits 10 ms between looks, half a second in all at most.
+/// Kills matching processes until none is found, and returns their number. For processes outside a
+/// control group. Reads the environment of every process on the host and waits 10 ms between scans,
+/// at most half a second in total.
 pub fn kill_marked(marked: &Marked<'_>) -> usize {
     let (mut killed, mut in_vain) = (BTreeSet::new(), 0);
-    // A process that is just becoming another program shows no environment, and one that forks is two: what was not to be
-    // seen is, the next time.
+    // Scan repeatedly: a process shows no environment during exec, and it may fork during a scan.
     for _ in 0..LOOKS {
         let found = kill_marked_now(marked);
         in_vain = if found.is_empty() { in_vain + 1 } else { 0 };
@@ -104,7 +106,7 @@ pub fn kill_marked(marked: &Marked<'_>) -> usize {
     killed.len()
 }
 
-/// The same with one look: the ids of those that were found.
+/// Scans once and returns the killed PIDs.
 fn kill_marked_now(marked: &Marked<'_>) -> Vec<i32> {
     let mut killed = Vec::new();
     for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {

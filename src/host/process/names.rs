@@ -1,7 +1,8 @@
-//! Who is who on this machine, and where a host is.
+//! User, group and host name lookups.
 //!
-//! The released program holds its own C library, so that it runs on any Linux. What knows the users of LDAP or SSSD are
-//! modules of the machine's library, and `getent` has them: it is asked for all that the machine's files do not say.
+//! The release binary is linked with its own C library so that it runs on any Linux, and cannot
+//! load the host's NSS modules for LDAP or SSSD. Anything not in the local files is therefore
+//! looked up with `getent`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,28 +14,28 @@ use std::time::Duration;
 use super::{How, Spec, run};
 use crate::clock::Mono;
 
-/// A directory server that is away must not hold up those who ask.
+/// Timeout of `getent`, so that an unreachable directory server does not block callers.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// For how long an answer of `getent` counts. Those from files are read anew each time.
+/// Cache lifetime of `getent` results. Local files are read on every lookup.
 const FRESH_MS: u64 = 30_000;
-/// Sources that say nothing which is not in `/etc/group`, or only of users that the machine makes up for its services.
+/// NSS sources that add nothing to `/etc/group`, except dynamic service users.
 const LOCAL: &[&str] = &["files", "compat", "systemd", "db"];
 
-/// A user of this machine.
+/// A user account.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct User {
     /// Login name.
     pub name: String,
-    /// Number.
+    /// User ID.
     pub uid: u32,
-    /// Number of the first group.
+    /// Primary group ID.
     pub gid: u32,
     /// Home directory.
     pub home: PathBuf,
 }
 
 impl User {
-    /// Whom a name or a number stands for. May wait for a directory server.
+    /// Looks up a user by name or UID. May block on a directory server.
     pub fn find(name_or_uid: &str) -> Option<Self> {
         let line = entry("passwd", name_or_uid)?;
         let fields: Vec<&str> = line.split(':').collect();
@@ -49,13 +50,13 @@ impl User {
         })
     }
 
-    /// Names of all groups that the user is in. May wait for a directory server.
+    /// Returns the names of all the user's groups. May block on a directory server.
     pub fn groups(&self) -> Vec<String> {
         let mut groups = listed(&file("group"), &self.name);
         groups.extend(group(self.gid));
         if is_known_elsewhere(&std::fs::read_to_string("/etc/nsswitch.conf").unwrap_or_default()) {
             let said = getent(&["initgroups", &self.name]).unwrap_or_default();
-            // The name comes first, and may be a number.
+            // Skip the user name, which may be numeric.
             let gids = said.split_whitespace().skip(1);
             groups.extend(gids.filter_map(|gid| group(gid.parse().ok()?)));
         }
@@ -65,10 +66,11 @@ impl User {
     }
 }
 
-/// Numbers of a user and a group, to run a program as them: the user's own group if none is named. May wait for a directory server.
+/// Returns the UID and GID to run a program as. The group defaults to the user's primary group. May
+/// block on a directory server.
 ///
 /// # Errors
-/// Names the one that nobody knows.
+/// Names the unknown user or group.
 pub fn ids(user: &str, group: Option<&str>) -> Result<(u32, u32), String> {
     let known = User::find(user).ok_or_else(|| format!("there is no user {user}"))?;
     let Some(group) = group else {
@@ -80,22 +82,22 @@ pub fn ids(user: &str, group: Option<&str>) -> Result<(u32, u32), String> {
     Ok((known.uid, gid))
 }
 
-/// Name of a group. May wait for a directory server.
+/// Returns the name of a group. May block on a directory server.
 pub fn group(gid: u32) -> Option<String> {
     let line = entry("group", &gid.to_string())?;
     line.split(':').next().map(str::to_owned)
 }
 
-/// Addresses of a host, the one to be tried first before the others. May wait for a name server.
+/// Resolves a host name, preferred address first. May block on DNS.
 ///
 /// # Errors
-/// Fails when nobody knows it.
+/// Fails if the name cannot be resolved.
 pub fn addresses(host: &str) -> io::Result<Vec<IpAddr>> {
     if let Ok(address) = host.parse() {
         return Ok(vec![address]);
     }
     let Some(said) = getent(&["ahosts", host]) else {
-        // Machines without `getent`: this program's own library knows files and name servers.
+        // Without `getent`, use the built-in resolver, which supports files and DNS.
         let found = (host, 0).to_socket_addrs()?;
         return Ok(found.map(|address| address.ip()).collect());
     };
@@ -118,7 +120,7 @@ fn file(database: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// A line of `passwd` or `group`, by name or number.
+/// Looks up a `passwd` or `group` entry by name or ID.
 fn entry(database: &str, key: &str) -> Option<String> {
     let asked = || getent(&[database, key]).filter(|line| !line.trim().is_empty());
     line_of(&file(database), key).or_else(asked)
@@ -132,7 +134,7 @@ fn line_of(file: &str, key: &str) -> Option<String> {
     file.lines().find(is_it).map(str::to_owned)
 }
 
-/// Groups whose lines name a user.
+/// Returns the groups that list `user` as a member.
 fn listed(file: &str, user: &str) -> Vec<String> {
     let groups = file.lines().filter_map(|line| {
         let (name, rest) = line.split_once(':')?;
@@ -145,7 +147,7 @@ fn listed(file: &str, user: &str) -> Vec<String> {
     groups.map(str::to_owned).collect()
 }
 
-/// Whether groups come from elsewhere than this machine, by its `nsswitch.conf`.
+/// Whether `nsswitch.conf` configures a non-local group source.
 fn is_known_elsewhere(nsswitch: &str) -> bool {
     let sources = nsswitch.lines().filter_map(|line| {
         let (database, sources) = line.split('#').next()?.split_once(':')?;
@@ -157,7 +159,8 @@ fn is_known_elsewhere(nsswitch: &str) -> bool {
 
 type Answers = BTreeMap<Vec<String>, (Mono, String)>;
 
-/// What `getent` says, and none where there is none. Who is not known is an empty text.
+/// Returns the cached output of `getent`: empty for an unknown key, `None` if `getent` is
+/// unavailable.
 fn getent(args: &[&str]) -> Option<String> {
     static ANSWERS: Mutex<Answers> = Mutex::new(BTreeMap::new());
     let now = Mono::now();
@@ -184,7 +187,7 @@ fn ask(args: &[&str]) -> Option<String> {
     let program = program.into_iter().find(|path| path.exists())?;
     let spec = Spec::new(program).arg("--").timeout(PATIENCE);
     let spec = args.iter().fold(spec, |spec, arg| spec.arg(*arg));
-    // On a thread of its own, for whoever asks may be in the midst of a runtime.
+    // Use a separate thread, since the caller may be inside a runtime.
     let ended = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -220,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_found_by_its_name_or_number_and_by_nothing_else() {
+    fn entries_match_only_name_or_id() {
         let file = "1000:x:7:8::/home/odd:/bin/sh\nann:x:1000:1000:7,ann:/home/ann:/bin/sh\n";
         assert!(line_of(file, "7").expect("a number").starts_with("1000:"));
         assert!(line_of(file, "ann").expect("a name").starts_with("ann:"));
@@ -231,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn only_groups_from_elsewhere_take_a_question() {
+    fn only_remote_group_sources_need_getent() {
         assert!(!is_known_elsewhere(
             "passwd: files sss\ngroup:  files systemd # sss\n"
         ));
@@ -241,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_have_addresses() {
+    fn resolves_host_names() {
         let local = addresses("localhost").expect("everybody knows it");
         assert!(local.iter().all(IpAddr::is_loopback) && !local.is_empty());
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Lines for whoever reads a named pipe. Nobody is waited for: without a reader a line is lost, and so is one that finds the pipe full.
+//! Non-blocking writes to a FIFO. A line is lost if there is no reader or the FIFO is full.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -8,10 +8,10 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::sys::stat::Mode;
 
-/// Writes a line to a pipe, which is made if it is missing.
+/// Writes a line to a FIFO, creating it if missing.
 ///
 /// # Errors
-/// The line is lost.
+/// Fails if the line was not written.
 pub fn write_line(pipe: &Path, line: &str) -> io::Result<()> {
     match nix::unistd::mkfifo(pipe, Mode::S_IRUSR | Mode::S_IWUSR) {
         Ok(()) | Err(Errno::EEXIST) => {}
@@ -24,6 +24,6 @@ pub fn write_line(pipe: &Path, line: &str) -> io::Result<()> {
     if !file.metadata()?.file_type().is_fifo() {
         return Err(io::Error::other("it is no named pipe"));
     }
-    // Shorter than what a pipe takes as a whole, so that lines of several writers do not mix.
+    // The line is shorter than `PIPE_BUF`, so concurrent writes do not interleave.
     file.write_all(format!("{line}\n").as_bytes())
 }

@@ -1,4 +1,4 @@
-//! Threads that must have their turn on a machine that is busy.
+//! Scheduling priority and OOM protection.
 
 use std::io;
 use std::sync::LazyLock;
@@ -9,10 +9,11 @@ use thread_priority::{
     set_thread_priority_and_policy, thread_native_id,
 };
 
-/// Realtime scheduling (round robin, priority 10) for the thread that calls: it runs before all that has none.
+/// Gives the calling thread realtime scheduling (round robin, priority 10), ahead of all normal
+/// threads.
 ///
 /// # Errors
-/// Fails where that is not permitted; the thread goes on as it was.
+/// Fails if not permitted; the thread's priority is then unchanged.
 pub fn favour_this_thread() -> io::Result<()> {
     let priority = ThreadPriority::from_posix(ScheduleParams { sched_priority: 10 });
     let policy = ThreadSchedulePolicy::Realtime(RealtimeThreadSchedulePolicy::RoundRobin);
@@ -22,15 +23,15 @@ pub fn favour_this_thread() -> io::Result<()> {
     })
 }
 
-/// The kernel's killer spares the daemon, and a child inherits that. What a resource runs is as good as any other program of this
-/// machine, so it gives that up.
+/// Removes the OOM-killer protection that a child inherits from the daemon. Resources are treated
+/// like any other process.
 pub(super) fn give_up_protection(pid: Pid) {
     static PROTECTED: LazyLock<bool> = LazyLock::new(|| {
         let own = std::fs::read_to_string("/proc/self/oom_score_adj");
         own.is_ok_and(|own| own.trim().parse().is_ok_and(|own: i32| own < 0))
     });
     if *PROTECTED {
-        // A program that has ended needs nothing any more.
+        // The child may already have exited.
         let file = format!("/proc/{}/oom_score_adj", pid.as_raw_nonzero());
         let _ = std::fs::write(file, "0");
     }

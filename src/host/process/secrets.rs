@@ -1,5 +1,5 @@
-//! Parameters that are not in the CIB: `lrm://` stands for the content of a file that only root may read, with
-//! its digest beside it. // rules/cluster §14.4
+//! CIB secrets: the parameter value `lrm://` refers to a root-only file with a digest file next to
+//! it. // rules/cluster §14.4
 
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -10,45 +10,46 @@ use serde::{Deserialize, Serialize};
 use crate::files;
 use crate::xml::digest;
 
-/// A secret is missing or damaged.
+/// A secret is missing or corrupt.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("Unable to load CIB secrets")]
 pub struct NoSecret {
-    /// The parameter.
+    /// Parameter name.
     pub param: String,
 }
 
-/// What stands in the CIB instead of the value.
+/// Placeholder stored in the CIB instead of the value.
 pub const REFERENCE: &str = "lrm://";
 
-/// The value of a parameter that is not in the CIB.
+/// A secret parameter value, stored outside the CIB.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Secret {
-    /// The resource.
+    /// Resource ID.
     pub rsc: String,
-    /// The parameter.
+    /// Parameter name.
     pub param: String,
     /// The value.
     pub value: String,
-    /// When it was set for the whole cluster, in milliseconds since 1970; none if somebody put it here by hand.
+    /// Time when it was set cluster-wide, in milliseconds since 1970; `None` if it was created
+    /// manually.
     pub since_ms: Option<i64>,
 }
 
 impl std::fmt::Debug for Secret {
-    /// Without the value: what is printed ends in logs.
+    /// Omits the value, since the output may be logged.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Secret({} of {})", self.param, self.rsc)
     }
 }
 
 impl Secret {
-    /// The one that lies here, if it fits its signature.
+    /// Reads the local secret, if it matches its digest.
     pub fn read(secrets: &Path, rsc: &str, param: &str) -> Option<Self> {
         let (value, digest) = signed(secrets, rsc, param)?;
         let time = std::fs::read_to_string(beside(secrets, rsc, param, TIME)).unwrap_or_default();
         let mut words = time.split_whitespace();
         let since_ms = words.next().and_then(|text| text.parse().ok());
-        // What somebody wrote over it later is of no known time.
+        // The stored time does not apply if the value was overwritten later.
         let same = words.next() == Some(digest.as_str());
         Some(Secret {
             rsc: rsc.to_owned(),
@@ -58,10 +59,10 @@ impl Secret {
         })
     }
 
-    /// Keep it here, for root alone. It waits for the disk.
+    /// Stores the secret locally, readable only by root. Blocks on the disk.
     ///
     /// # Errors
-    /// Fails where the system does, or where the names can't be those of files.
+    /// Fails on an I/O error, or if the names are not valid file names.
     pub fn write(&self, secrets: &Path) -> io::Result<()> {
         if !is_safe(&self.rsc) || !is_safe(&self.param) {
             let why = format!(
@@ -74,7 +75,7 @@ impl Secret {
         let mut make = std::fs::DirBuilder::new();
         make.recursive(true).mode(0o700).create(&folder)?;
         let digest = digest::bytes(self.value.as_bytes());
-        // Until both are there, the old signature refuses the new value.
+        // Until both files are written, the old digest rejects the new value.
         files::replace(&folder.join(&self.param), self.value.as_bytes())?;
         let sign = beside(secrets, &self.rsc, &self.param, SIGNATURE);
         files::replace(&sign, format!("{digest}\n").as_bytes())?;
@@ -86,7 +87,8 @@ impl Secret {
     }
 }
 
-/// When the value that lies here was set, in milliseconds since 1970; of one that was put here by hand, when that was done.
+/// Returns when the local value was set, in milliseconds since 1970. For a manually created one,
+/// this is the file's modification time.
 pub fn since_ms(secrets: &Path, rsc: &str, param: &str) -> Option<i64> {
     let secret = Secret::read(secrets, rsc, param)?;
     secret.since_ms.or_else(|| {
@@ -99,10 +101,10 @@ pub fn since_ms(secrets: &Path, rsc: &str, param: &str) -> Option<i64> {
     })
 }
 
-/// Forget a secret and all that lies beside it.
+/// Deletes a secret and its companion files.
 ///
 /// # Errors
-/// Fails where the system does.
+/// Fails on an I/O error.
 pub fn remove(secrets: &Path, rsc: &str, param: &str) -> io::Result<()> {
     if !is_safe(rsc) || !is_safe(param) {
         return Ok(());
@@ -112,7 +114,7 @@ pub fn remove(secrets: &Path, rsc: &str, param: &str) -> io::Result<()> {
     gone(&beside(secrets, rsc, param, TIME))
 }
 
-/// Ends of the names of what lies beside a secret: its digest, and when it was set.
+/// Extensions of a secret's companion files: its digest and its timestamp.
 const SIGNATURE: &str = "sign";
 const TIME: &str = "time";
 
@@ -131,7 +133,7 @@ fn is_safe(name: &str) -> bool {
     !name.is_empty() && !name.contains('/') && !name.starts_with('.')
 }
 
-/// Replaces references by what they stand for.
+/// Replaces secret references with their values.
 pub fn resolve(secrets: &Path, rsc: &str, params: &mut [(String, String)]) -> Result<(), NoSecret> {
     for (name, value) in params.iter_mut().filter(|(_, value)| value == REFERENCE) {
         let (kept, _) = signed(secrets, rsc, name).ok_or_else(|| NoSecret {
@@ -142,12 +144,13 @@ pub fn resolve(secrets: &Path, rsc: &str, params: &mut [(String, String)]) -> Re
     Ok(())
 }
 
-/// Leaves references out: for a stop, which goes on without them.
+/// Removes secret references, so that a stop can proceed without them.
 pub fn leave_out(params: &mut Vec<(String, String)>) {
     params.retain(|(_, value)| value != REFERENCE);
 }
 
-/// The value without the end of its last line, which editors add, and the digest of the whole file.
+/// Returns the verified value, without trailing newlines added by editors, and the digest of the
+/// whole file.
 fn signed(secrets: &Path, rsc: &str, param: &str) -> Option<(String, String)> {
     if !is_safe(rsc) || !is_safe(param) {
         return None;
@@ -199,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_private_and_knows_when_it_was_set() {
+    fn secret_is_private_and_timestamped() {
         use std::os::unix::fs::PermissionsExt as _;
         let dir = tempfile::tempdir().expect("temporary directory");
         let secret = secret_of_db();
@@ -217,7 +220,7 @@ mod tests {
         let file = dir.path().join("db/pw");
         let mode = std::fs::metadata(&file).expect("it is there").permissions();
         assert_eq!(mode.mode() & 0o077, 0);
-        // Somebody puts another one there.
+        // The secret is replaced manually.
         std::fs::write(&file, "other").expect("writable");
         assert_eq!(Secret::read(dir.path(), "db", "pw"), None);
         std::fs::write(dir.path().join("db/pw.sign"), digest::bytes(b"other")).expect("writable");

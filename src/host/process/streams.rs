@@ -1,5 +1,5 @@
-//! What a program prints, within a bound: a hundred megabytes neither block it nor stay with us. And what it is given to
-//! read, which it need not.
+//! Standard streams of a child. Output capture is bounded, so large output neither blocks the child
+//! nor accumulates. The child need not read its input.
 
 use std::collections::VecDeque;
 use std::os::fd::AsFd;
@@ -7,7 +7,7 @@ use std::os::fd::AsFd;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::ChildStdin;
 
-/// A stream within its bound: its head, its tail, and how much between them was left out.
+/// Bounded capture of a stream: head, tail and the number of bytes dropped between them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Captured {
     head: Vec<u8>,
@@ -25,7 +25,7 @@ impl Captured {
         }
     }
 
-    /// Everything that was kept, lossily decoded, with a line that says what is missing.
+    /// Returns the captured text, lossily decoded, with a marker where it was truncated.
     pub fn text(&self) -> String {
         let mut bytes = self.head.clone();
         if self.dropped > 0 {
@@ -36,18 +36,18 @@ impl Captured {
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    /// The same as bytes, with nothing said of what is missing.
+    /// Returns the captured bytes, without a truncation marker.
     pub fn bytes(&self) -> Vec<u8> {
         let tail = self.tail.iter().copied();
         self.head.iter().copied().chain(tail).collect()
     }
 
-    /// Whether bytes were left out.
+    /// Whether bytes were dropped.
     pub fn truncated(&self) -> bool {
         self.dropped > 0
     }
 
-    /// Bytes kept.
+    /// Returns the number of bytes kept.
     pub fn len(&self) -> usize {
         self.head.len() + self.tail.len()
     }
@@ -57,7 +57,7 @@ impl Captured {
         self.len() == 0
     }
 
-    /// Adds what was read.
+    /// Appends bytes read from the stream.
     pub fn push(&mut self, bytes: &[u8]) {
         let free = self.half.saturating_sub(self.head.len()).min(bytes.len());
         let (to_head, rest) = bytes.split_at(free);
@@ -70,7 +70,7 @@ impl Captured {
     }
 }
 
-/// How much of a stream is read after the end of the child: more than any pipe holds.
+/// Maximum bytes read after the child exits; more than any pipe holds.
 const LAST_DRAIN: usize = 2 * 1024 * 1024;
 
 /// One captured stream. `fill` is cancel safe: a read either happened or did not.
@@ -101,8 +101,8 @@ impl<R: AsyncRead + AsFd + Unpin> Stream<R> {
         }
     }
 
-    /// What the child wrote before its end is in the pipe now; what others still hold open is not waited for.
-    /// The descriptor does not block, and is asked directly, since readiness may not have been told to us yet.
+    /// Reads what the exited child left in the pipe, without waiting for other writers. Reads the
+    /// non-blocking descriptor directly, since readiness may not have been reported yet.
     pub(super) fn drain(&mut self) {
         let Some(from) = self.from.take() else { return };
         let mut total = 0;
@@ -117,7 +117,7 @@ impl<R: AsyncRead + AsFd + Unpin> Stream<R> {
     }
 }
 
-/// What a program is given to read.
+/// Standard input of a child.
 pub(super) struct Input {
     to: Option<ChildStdin>,
     data: Vec<u8>,
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bound_is_kept_for_any_split() {
+    fn limit_holds_for_any_chunking() {
         let mut kept = Captured::new(10);
         for chunk in ["abc", "defgh", "ijklmnop", "q", "", "rs"] {
             kept.push(chunk.as_bytes());

@@ -17,13 +17,13 @@ async fn shell(text: &str, timeout_ms: u64) -> Ended {
 }
 
 fn gone(pid: i32) -> bool {
-    // A killed orphan may stay a zombie for a moment, or for ever where nobody is init.
+    // A killed orphan may stay a zombie briefly, or forever if there is no init to reap it.
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.is_empty() || stat.contains(") Z")
 }
 
 #[tokio::test]
-async fn exit_code_and_both_streams() {
+async fn captures_exit_code_and_both_streams() {
     let ended = shell("echo out; echo err >&2; exit 255", 5000).await;
     assert_eq!(ended.how, How::Exited(255));
     assert_eq!(
@@ -53,7 +53,7 @@ async fn a_hanging_program_is_killed_with_its_group() {
 }
 
 #[tokio::test]
-async fn a_stop_kills() {
+async fn stop_kills_program() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let program = script(dir.path(), "#!/bin/sh\nsleep 100\n");
     let stop = tokio::time::sleep(Duration::from_millis(50));
@@ -62,7 +62,7 @@ async fn a_stop_kills() {
 }
 
 #[tokio::test]
-async fn a_hundred_megabytes_neither_block_nor_stay() {
+async fn large_output_is_truncated_without_blocking() {
     let ended = shell("echo first; head -c 100000000 /dev/zero; echo last", 60_000).await;
     assert_eq!(ended.how, How::Exited(0));
     assert!(ended.stdout.len() <= 64 * 1024 && ended.stdout.truncated());
@@ -75,7 +75,7 @@ async fn a_hundred_megabytes_neither_block_nor_stay() {
 }
 
 #[tokio::test]
-async fn a_fork_left_behind_does_not_hold_us() {
+async fn background_child_does_not_delay_completion() {
     let ended = shell("echo before; (sleep 3; echo late) & exit 0", 10_000).await;
     assert_eq!(ended.how, How::Exited(0));
     assert_eq!(ended.stdout.text(), "before\n");
@@ -87,7 +87,7 @@ async fn a_fork_left_behind_does_not_hold_us() {
 }
 
 #[tokio::test]
-async fn input_is_given_and_need_not_be_read() {
+async fn program_need_not_read_all_input() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let program = script(dir.path(), "#!/bin/sh\nread a; echo \"got $a\"\n");
     let mut spec = Spec::new(program);
@@ -100,7 +100,7 @@ async fn input_is_given_and_need_not_be_read() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_executed_says_why() {
+async fn exec_failure_reports_errno() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let ended = run(Spec::new(dir.path().join("none")), pending()).await;
     assert_eq!(
@@ -120,7 +120,7 @@ async fn what_cannot_be_executed_says_why() {
 }
 
 #[tokio::test]
-async fn a_signal_is_named() {
+async fn terminating_signal_is_reported() {
     let ended = shell("kill -TERM $$", 5000).await;
     assert_eq!(ended.how, How::Signaled(15));
     assert_eq!(signal_text(15), "Terminated");

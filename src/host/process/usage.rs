@@ -1,32 +1,32 @@
-//! What a process costs.
+//! Resource usage of processes.
 
 use crate::counts::{Family, Kind};
 
-/// The kernel counts in hundredths, whatever its own clock does.
+/// Clock ticks per second in `/proc` (`USER_HZ`), independent of the kernel's tick rate.
 const TICKS: f64 = 100.0;
 
-/// What one process has used, and what it holds.
+/// Resource usage of one process.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Usage {
-    /// Processor time since it started.
+    /// CPU time since it started.
     pub cpu_s: f64,
-    /// Memory.
+    /// Resident memory.
     pub resident_bytes: f64,
-    /// Files and connections; none where this user may not see them.
+    /// Open file descriptors; `None` if this user may not list them.
     pub open_files: Option<usize>,
 }
 
 impl Usage {
-    /// Of this process.
+    /// Returns the usage of this process.
     pub fn own() -> Option<Self> {
         Self::of("self")
     }
 
-    /// Of a process by its number, as far as this user may see it.
+    /// Returns the usage of a process by PID, as far as this user may see it.
     pub fn of(pid: &str) -> Option<Self> {
         let read = |what: &str| std::fs::read_to_string(format!("/proc/{pid}/{what}")).ok();
         let stat = read("stat")?;
-        // The name, in brackets, may hold anything.
+        // The name is in parentheses and may contain anything.
         let (_, fields) = stat.rsplit_once(')')?;
         let fields: Vec<&str> = fields.split_whitespace().collect();
         let ticks = |at: usize| fields.get(at)?.parse::<f64>().ok();
@@ -41,7 +41,7 @@ impl Usage {
         })
     }
 
-    /// Families of processes by what they are.
+    /// Builds metric families, labelled by process role.
     pub fn families<const N: usize>(all: [(&str, Option<Self>); N]) -> Vec<Family> {
         let mut cpu = Family::new(
             "systole_process_cpu_seconds",
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_costs_something() {
+    fn reports_usage_of_own_process() {
         let own = Usage::own().expect("it runs");
         assert!(own.resident_bytes > 100_000.0, "{own:?}");
         assert!(own.open_files.is_some_and(|open| open > 2), "{own:?}");

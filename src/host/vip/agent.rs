@@ -1,4 +1,4 @@
-//! The OCF side: which action, with which parameters, ends with which status and reason.
+//! OCF entry point: maps an action and its parameters to an exit status and reason.
 
 use std::io::{self, Write};
 use std::net::IpAddr;
@@ -16,11 +16,11 @@ use crate::net::{Seen, Step};
 use crate::ocf::{self, Env, Refusal, is_probe};
 use crate::terms::OcfExit;
 
-/// How long a link that was just switched on may take to find its carrier.
+/// Maximum wait for carrier on a link that was just brought up.
 const CARRIER_WAIT_MS: u64 = 2000;
-/// Looks at an address that is being taken away, before it is given up.
+/// Maximum attempts to remove an address.
 const LOOKS: u32 = 6;
-/// How long the kernel may take to find out whether an IPv6 address is unique (it asks for about a second).
+/// Maximum wait for IPv6 duplicate address detection, which normally takes about a second.
 const UNIQUE_WAIT_MS: u64 = 15_000;
 
 pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
@@ -28,7 +28,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
     if let Some(namespace) = &param.namespace
         && let Err(refusal) = ocf::enter(namespace)
     {
-        // Nothing runs in a namespace that isn't there.
+        // Nothing can run in a namespace that does not exist.
         return match action {
             "stop" => Ok(OcfExit::OK),
             "monitor" | "status" if is_probe(env) => Ok(OcfExit::NOT_RUNNING),
@@ -75,7 +75,7 @@ async fn start(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
         refuse_duplicate(param, &seen, home)?;
     }
     if param.wanted.lease {
-        // Others of the subnet must not end with it.
+        // Other addresses in the subnet must survive when the lease expires.
         link::promotes_secondaries(seen.link(home.link));
     }
     for step in &steps {
@@ -89,7 +89,8 @@ async fn start(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     if adds && param.wanted.ip.is_ipv6() && !param.wanted.nodad {
         await_unique(&kernel, param, home).await?;
     }
-    // Connections that an earlier move left on lo go on from there until the address can be used here.
+    // Connections that an earlier move left on `lo` continue there until the address is usable
+    // here.
     let reclaimed = drain::reclaim(&kernel, env, param, param.wanted.ip).await;
     reclaimed
         .map_err(|e| Refusal::error(format!("failed to take the address back from lo: {e}")))?;
@@ -104,7 +105,7 @@ async fn start(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     if !link.is_ethernet() || param.announcing.count == 0 {
         return Ok(OcfExit::OK);
     }
-    // The first announcement goes out before the action ends; who can't announce can't take an address over.
+    // Send the first announcement before returning: a takeover that cannot be announced must fail.
     let mut wire = Wire::open(link).map_err(|e| Refusal::error(e.to_string()))?;
     wire.announce(param.wanted.ip)
         .map_err(|e| Refusal::error(e.to_string()))?;
@@ -122,13 +123,14 @@ async fn stop(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     let kernel = Kernel::connect()?;
     announce::end(env, param);
     hold::end(env, param);
-    // What another agent takes away meanwhile must not be put back here as a secondary that was lost.
+    // Lock so that an address that another agent removes concurrently is not restored here as a
+    // lost secondary.
     let alone = link::lock()
         .map_err(|e| Refusal::error(format!("failed to wait for other agents: {e}")))?;
     remove(&kernel, param).await?;
-    // Addresses with a lease are renewed under this lock, and `nft` may take longer than they last.
+    // Leases are renewed under this lock, and `nft` may run longer than a lease lasts.
     drop(alone);
-    // Where a keeper is at work, connections of an earlier move go on, out of the network's sight.
+    // A running keeper continues the connections of an earlier move, hidden from the network.
     if drain::is_kept(env, param) {
         return Ok(OcfExit::OK);
     }
@@ -142,12 +144,12 @@ async fn stop(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     Ok(OcfExit::OK)
 }
 
-/// The address that moves without ending connections, if it shall.
+/// Returns the address if connection draining is enabled.
 fn drained(param: &Param) -> Option<IpAddr> {
     (param.drain_s > 0).then_some(param.wanted.ip)
 }
 
-/// The first half of a planned move. What can't be kept ends, as in any move.
+/// First half of a planned move. Connections that cannot be kept are dropped, as in any other move.
 async fn migrate_to(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     if let Some(ip) = drained(param) {
         let kernel = Kernel::connect()?;
@@ -158,7 +160,7 @@ async fn migrate_to(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     stop(env, param).await
 }
 
-/// The second half, on the node that gets the address.
+/// Second half of a planned move, on the target node.
 async fn migrate_from(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     let Some(ip) = drained(param) else {
         return start(env, param).await;
@@ -186,7 +188,8 @@ fn warn(text: &str) {
     drop(writeln!(io::stderr(), "{text}"));
 }
 
-/// Takes the address away. While links come and go, the kernel's answer may lack one, so it is gone when two answers say so.
+/// Removes the address. A netlink dump may miss an entry while links change, so two dumps must
+/// confirm that it is gone.
 pub(super) async fn remove(kernel: &Kernel, param: &Param) -> Result<(), Refusal> {
     let mut is_gone = false;
     for _ in 0..LOOKS {
@@ -215,12 +218,12 @@ async fn monitor(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
             if !is_probe(env) && link.is_ethernet() && param.announcing.refresh_count > 0 {
                 let mut wire = Wire::open(link).map_err(|e| Refusal::error(e.to_string()))?;
                 for _ in 0..param.announcing.refresh_count {
-                    drop(wire.announce(param.wanted.ip)); // the next monitor says it again
+                    drop(wire.announce(param.wanted.ip)); // the next monitor announces it again
                 }
             }
             Ok(OcfExit::OK)
         }
-        // That it isn't here is no news to a probe.
+        // A probe that finds nothing needs no exit reason.
         Health::NotRunning { .. } if is_probe(env) => Ok(OcfExit::NOT_RUNNING),
         Health::NotRunning { reason } => Err(Refusal::new(OcfExit::NOT_RUNNING, reason)),
         Health::Failed { reason } => Err(Refusal::error(reason)),
@@ -233,14 +236,14 @@ async fn validate(param: &Param) -> Result<OcfExit, Refusal> {
     plan::start(&param.wanted, &seen).map(|_| OcfExit::OK)
 }
 
-/// The kernel's state; routes only if the parameters leave the place open.
+/// Reads the kernel state, including routes only if the interface or prefix is unspecified.
 async fn see(kernel: &Kernel, param: &Param) -> Result<Seen, Refusal> {
     let wanted = &param.wanted;
     let open = wanted.nic.is_none() || wanted.prefix.is_none();
     Ok(kernel.seen(open.then_some(wanted.ip)).await?)
 }
 
-/// A link without carrier can't serve; one that we switch on first may need a moment.
+/// Fails if the link has no carrier, after waiting briefly for a link that had to be brought up.
 async fn await_carrier(
     kernel: &Kernel,
     seen: &Seen,
@@ -302,7 +305,7 @@ fn refuse_duplicate(param: &Param, seen: &Seen, home: Home) -> Result<(), Refusa
     }
 }
 
-/// Waits until the kernel has made sure that nobody else has the IPv6 address; takes it away again if somebody has.
+/// Waits for IPv6 duplicate address detection, and removes the address if it fails.
 async fn await_unique(kernel: &Kernel, param: &Param, home: Home) -> Result<(), Refusal> {
     let until = Mono::now().plus(UNIQUE_WAIT_MS);
     loop {

@@ -1,11 +1,14 @@
-//! The announcer: a small process of its own that outlives `start`, so that `start` needs not wait for bursts.
+//! The announcer: a helper process that outlives `start`, so that `start` need not wait for the
+//! announcement bursts.
 //!
 //! ```text
 //! start: A | interval | A | interval | A ... again_ms ... A | A | A ... refresh, refresh, ...
-//!        ^ start sends the first        ^ all that follows is the announcer's
+//!        ^ start sends the first        ^ the announcer sends all the rest
 //! ```
-//! Before each frame it looks whether the address is still here: who lost it must not claim it. It ends when the
-//! address is gone, when a younger announcer took over, or when there is nothing more to say.
+//!
+//! Before each frame it checks that the address is still local, so that a node never claims an
+//! address that it lost. It exits when the address is gone, a newer announcer has taken over, or no
+//! announcements remain.
 
 use std::fs;
 use std::io;
@@ -24,15 +27,15 @@ use crate::net::garp::Wire;
 use crate::net::link::Kernel;
 use crate::ocf::{self, Env};
 
-/// Starts this agent once more with an action that outlives ours, such as `announce`. It inherits the environment, and `stdin`: the
-/// announcer gets a socket to close, which takes a while.
+/// Spawns this agent with a long-running action such as `announce`. The child gets the environment
+/// and `stdin`; for the announcer, that is a socket that is slow to close.
 pub(super) fn spawn(env: &Env, action: &str, stdin: OwnedFd) -> io::Result<()> {
     let mut command = ocf::lasting("IPaddr2", &[action]);
     command.env_clear().envs(env).stdin(stdin);
     command.spawn().map(drop)
 }
 
-/// The announcer's life. The first announcement was made by `start`.
+/// Main loop of the announcer. `start` has already sent the first announcement.
 pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
     ocf::leave();
     nix::unistd::dup2_stdin(fs::File::open("/dev/null")?)?;
@@ -64,7 +67,7 @@ pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
     Ok(())
 }
 
-/// All bursts that follow the first announcement, without a second process (`arp_bg=false`).
+/// Sends the rest of the first burst without a helper process (`arp_bg=false`).
 pub(super) async fn in_foreground(kernel: &Kernel, param: &Param) -> io::Result<()> {
     for _ in 1..param.announcing.count {
         tokio::time::sleep(Duration::from_millis(param.announcing.interval_ms)).await;
@@ -73,7 +76,8 @@ pub(super) async fn in_foreground(kernel: &Kernel, param: &Param) -> io::Result<
     Ok(())
 }
 
-/// Announces on a timer, and at once when something about links or addresses changed, as after a healed cable.
+/// Announces periodically, and immediately when links or addresses change, for example when a cable
+/// is reconnected.
 async fn refresh(kernel: &Kernel, param: &Param, token: &Token) -> io::Result<()> {
     let groups = [
         MulticastGroup::Link,
@@ -87,10 +91,10 @@ async fn refresh(kernel: &Kernel, param: &Param, token: &Token) -> io::Result<()
     let mut due = Instant::now() + pause;
     loop {
         if let Ok(Some(_)) = tokio::time::timeout_at(due, changes.next()).await {
-            // Changes come in bursts; one announcement is the answer to all of them.
+            // Changes come in bursts; one announcement covers them all.
             tokio::time::sleep(Duration::from_millis(50)).await;
             while let Some(Some(_)) = futures_util::FutureExt::now_or_never(changes.next()) {}
-            // An address with a lease is renewed all the time, which is no news.
+            // Ignore notifications caused by lease renewals.
             let now = kernel.seen(None).await.ok();
             if now == last {
                 continue;
@@ -104,7 +108,7 @@ async fn refresh(kernel: &Kernel, param: &Param, token: &Token) -> io::Result<()
     }
 }
 
-/// One announcement; false when there is nothing to announce any more.
+/// Sends one announcement. Returns false if the announcer should exit.
 async fn once(kernel: &Kernel, param: &Param, token: &Token) -> io::Result<bool> {
     if !token.is_mine() {
         return Ok(false);
@@ -113,7 +117,7 @@ async fn once(kernel: &Kernel, param: &Param, token: &Token) -> io::Result<bool>
     match plan::check(&param.wanted, &seen) {
         Health::Running { link } => {
             if let Ok(mut wire) = Wire::open(seen.link(link)) {
-                drop(wire.announce(param.wanted.ip)); // a full queue is not the end: we say it again
+                drop(wire.announce(param.wanted.ip)); // a full queue is not fatal; the announcement is repeated
             }
             Ok(true)
         }
@@ -122,8 +126,8 @@ async fn once(kernel: &Kernel, param: &Param, token: &Token) -> io::Result<bool>
     }
 }
 
-/// A file that names the process in charge, in a directory that only we may write. Without such a directory there
-/// is no token: bursts end by themselves then.
+/// Ownership token: a file in a private directory that names the current process. Without that
+/// directory there is no token, and bursts simply run to completion.
 pub(super) struct Token {
     file: Option<PathBuf>,
     mine: String,
@@ -137,7 +141,7 @@ impl Token {
         }
     }
 
-    /// Takes it from whoever had it.
+    /// Takes over the token from any previous owner.
     pub(super) fn take(path: Option<PathBuf>) -> Self {
         let mine = format!("{}.{}", std::process::id(), crate::clock::Mono::now().0);
         let file = path.filter(|path| {
@@ -155,14 +159,14 @@ impl Token {
     }
 }
 
-/// Tells a running announcer to end.
+/// Signals a running announcer to exit.
 pub(super) fn end(env: &Env, param: &Param) {
     if let Some(path) = token_path(env, param) {
         drop(fs::remove_file(path));
     }
 }
 
-/// Makes the directory of a token, which only we may write.
+/// Creates the token's private directory.
 pub(super) fn make_room(path: &Path) -> io::Result<()> {
     let parent = path.parent().unwrap_or(Path::new("/"));
     let mut directory = fs::DirBuilder::new();

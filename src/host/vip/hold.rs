@@ -1,5 +1,5 @@
-//! The holder of an address with a lease: the kernel has the address for a moment only, and the holder gives it more time, as long as it is
-//! certain that somebody could stop it. // spec keepalived §9.5
+//! The holder process of a leased address. The address has a short lifetime, which the holder
+//! renews only while the node is certain to be able to stop it. // spec keepalived §9.5
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -14,13 +14,13 @@ use crate::net::lease::RENEW_MS;
 use crate::net::link::{self, Kernel};
 use crate::ocf::{self, Env};
 
-/// Where nodes have their files unless told otherwise.
+/// Default state directory of a node.
 const NODE: &str = "/var/lib/systole";
 
-/// The holder's life. It ends with the address, or when a younger one took over.
+/// Main loop of the holder. It exits when the address is gone or a newer holder has taken over.
 pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
     ocf::leave();
-    // A machine that is busy must not lose its address; where that isn't permitted, it may.
+    // Realtime priority keeps a busy host from losing the address. This is best effort.
     drop(crate::process::favour_this_thread());
     let token = Token::take(path(env, param));
     let kernel = Kernel::connect().map_err(io::Error::other)?;
@@ -28,12 +28,13 @@ pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
     loop {
         let mut pause_ms = RENEW_MS;
         {
-            // Who stops the address has this lock, too: what was taken away does not come back.
+            // `stop` takes the same lock, so a removed address is never added back.
             let _alone = link::lock()?;
             if !token.is_mine() {
                 return Ok(());
             }
-            // While links come and go, an answer may lack one: it is gone when two say so.
+            // A dump may miss an entry while links change, so two dumps must confirm that it is
+            // gone.
             let seen = kernel.seen(None).await.ok();
             match seen.and_then(|seen| plan::renewed(&param.wanted, &seen)) {
                 None if is_missed => return Ok(()),
@@ -41,10 +42,11 @@ pub(super) async fn run(env: &Env, param: &Param) -> io::Result<()> {
                 Some(address) => {
                     is_missed = false;
                     if !is_abandoned(env) {
-                        // There are more tries before its time is over.
+                        // There are further attempts before the lease expires.
                         drop(kernel.hold(&address).await);
                     } else if let Some(end) = short_lease_end(env) {
-                        // The kernel alone would take up to four seconds, and another node takes over sooner.
+                        // Expiry in the kernel takes up to four seconds, but another node takes
+                        // over sooner.
                         if end <= Mono::now() {
                             let removed = super::agent::remove(&kernel, param).await;
                             return removed
@@ -66,15 +68,15 @@ fn short_lease_end(env: &Env) -> Option<Mono> {
     end.filter(|end| *end != 0).map(Mono)
 }
 
-/// Tells a running holder to end.
+/// Signals a running holder to exit.
 pub(super) fn end(env: &Env, param: &Param) {
     if let Some(path) = path(env, param) {
         drop(fs::remove_file(path));
     }
 }
 
-/// Whether the node's guard was killed, and no daemon has started another one. A guard that ends in order takes its socket along; where
-/// there never was one, somebody else looks after the address.
+/// Whether the node's guard was killed and no daemon has restarted it. A guard removes its socket
+/// on a clean exit; if there never was one, something else manages the address.
 fn is_abandoned(env: &Env) -> bool {
     let node = env.get("SYSTOLE_DIR").map_or(Path::new(NODE), Path::new);
     let lock = File::open(node.join("guard.lock"));

@@ -1,7 +1,12 @@
-//! The VIP agent `ocf:systole:IPaddr2` sets a virtual address, watches it and tells the network, in its own process.
-//! Enters: an OCF action and `OCF_RESKEY_*`; links, addresses and routes of the kernel.
-//! Leaves: netlink requests, ARP and neighbour frames, an OCF exit status with its reason.
-//! May touch: netlink, packet sockets, the program `nft`, files of its own processes; it starts only itself, as announcer or keeper.
+//! The VIP agent `ocf:systole:IPaddr2`, which adds, monitors and announces a virtual address. It
+//! runs as a separate process.
+//!
+//! Inputs: an OCF action and `OCF_RESKEY_*`; the kernel's links, addresses and routes.
+//!
+//! Outputs: netlink requests, ARP and NDP frames, an OCF exit status and reason.
+//!
+//! Side effects: netlink, packet sockets, `nft`, state files; spawns itself as a helper such as the
+//! announcer or keeper.
 
 mod agent;
 mod param;
@@ -14,7 +19,7 @@ mod metadata;
 
 use crate::ocf;
 
-/// Runs the agent if the program was called as it, and returns the exit status.
+/// Runs the agent and returns its exit status, if the binary was invoked as this agent.
 pub fn called_as(args: &[String]) -> Option<u8> {
     let rest = ocf::called_as("IPaddr2", args)?;
     Some(ocf::main(&metadata::ABOUT, rest, agent::run))

@@ -1,4 +1,4 @@
-//! What the configuration says: `OCF_RESKEY_*` read once into types. Each refusal names the parameter and its cure.
+//! Parses `OCF_RESKEY_*` into types. Each error names the parameter and gives a hint.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
@@ -30,11 +30,11 @@ pub(crate) struct Wanted {
     pub(crate) noprefixroute: bool,
     pub(crate) lvs_support: bool,
     pub(crate) check_link: bool,
-    /// The address lasts only as long as somebody holds it.
+    /// Whether the address expires unless the holder process renews it.
     pub(crate) lease: bool,
 }
 
-/// How the address is made known.
+/// Announcement settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Announcing {
     pub(crate) count: u32,
@@ -42,26 +42,26 @@ pub(crate) struct Announcing {
     /// Announcements that each monitor sends.
     pub(crate) refresh_count: u32,
     pub(crate) background: bool,
-    /// A second burst so long after the first; 0 = none.
+    /// Delay from the first burst to the second; 0 disables it.
     pub(crate) again_ms: u64,
-    /// Announce for as long as the address is here, this often; 0 = no.
+    /// Interval of periodic announcements; 0 disables them.
     pub(crate) refresh_ms: u64,
-    /// Ask whether somebody else has the address before it is set.
+    /// Whether to probe for a duplicate before adding the address.
     pub(crate) check_duplicate: bool,
 }
 
-/// All that the agent was told.
+/// Parsed parameters of the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Param {
     pub(crate) wanted: Wanted,
     pub(crate) announcing: Announcing,
     pub(crate) namespace: Option<String>,
-    /// How long connections may go on where the address was, after a planned move; 0 = not at all.
+    /// How long connections may continue on the old node after a planned move; 0 disables draining.
     pub(crate) drain_s: u32,
 }
 
-/// Reads the parameters of an action. For `stop` only what it needs is looked at: what could never have been
-/// started needs no stopping, and a failed stop means a fenced node.
+/// Parses the parameters of an action. `stop` ignores errors in parameters that it does not need:
+/// such a resource cannot have started, and a failed stop gets the node fenced.
 pub(crate) fn read(env: &Env, stopping: bool) -> Result<Param, Refusal> {
     let given = |name: &str| {
         env.get(&format!("OCF_RESKEY_{name}"))
@@ -144,7 +144,7 @@ pub(crate) fn read(env: &Env, stopping: bool) -> Result<Param, Refusal> {
 }
 
 impl Wanted {
-    /// Only the address: enough to take it away.
+    /// Minimal settings, sufficient to remove the address.
     fn bare(ip: IpAddr, nic: Option<String>) -> Self {
         Self {
             ip,
@@ -195,7 +195,8 @@ fn read_announcing(env: &Env) -> Result<Announcing, Refusal> {
     })
 }
 
-/// A globally unique clone of one address shares it among nodes by hashing. Kernels have no CLUSTERIP any more.
+/// Rejects a globally unique clone, which would share the address by hashing. That needs CLUSTERIP,
+/// which kernels no longer have.
 fn refuse_shared_clone(env: &Env) -> Result<(), Refusal> {
     let meta = |name: &str| {
         env.get(&format!("OCF_RESKEY_CRM_meta_{name}"))
@@ -297,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn usual_parameters() {
+    fn parses_common_parameters() {
         let param = read(
             &env("ip=10.0.0.9 nic=eth0:web cidr_netmask=255.255.255.0 arp_count=3 run_arping=yes"),
             false,
@@ -311,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_name_parameter_and_cure() {
+    fn errors_give_parameter_and_hint() {
         assert_eq!(
             reason("nic=eth0"),
             "6: parameter ip: missing; set it to the virtual address, for example ip=192.0.2.10"
@@ -339,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn stop_does_not_mind_what_only_start_needs() {
+    fn stop_ignores_invalid_start_parameters() {
         let param = read(&env("ip=10.0.0.1 cidr_netmask=nonsense arp_count=x"), true).unwrap();
         assert_eq!(param.wanted.prefix, None);
     }

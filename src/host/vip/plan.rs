@@ -1,5 +1,5 @@
-//! Wanted + seen -> steps. What must change in the kernel so that the address is here (or is not), and whether
-//! it is healthy. Nothing is touched here.
+//! Computes the steps that add or remove the address, and its health, from the desired and observed
+//! state. Has no side effects.
 
 use std::net::{IpAddr, Ipv6Addr};
 
@@ -8,7 +8,7 @@ use crate::net::{NewAddress, Seen, SeenAddress, SeenLink, Step, broadcast_of};
 use crate::ocf::Refusal;
 use crate::terms::OcfExit;
 
-/// With a lease, how long the address stays until its holder has begun, in seconds.
+/// Initial lifetime of a leased address, covering the holder's startup, in seconds.
 const FIRST_S: u32 = 10;
 
 /// The state of the address on this host.
@@ -20,7 +20,7 @@ pub(crate) enum Health {
     NotRunning {
         reason: String,
     },
-    /// It is here, but it does not serve.
+    /// The address is present but not working.
     Failed {
         reason: String,
     },
@@ -33,7 +33,7 @@ pub(crate) struct Home {
     pub(crate) prefix: u8,
 }
 
-/// The steps that bring the address up here.
+/// Returns the steps that add the address.
 pub(crate) fn start(wanted: &Wanted, seen: &Seen) -> Result<(Home, Vec<Step>), Refusal> {
     let home = find_home(wanted, seen)?;
     let link = seen.link(home.link);
@@ -82,7 +82,8 @@ pub(crate) fn start(wanted: &Wanted, seen: &Seen) -> Result<(Home, Vec<Step>), R
     Ok((home, steps))
 }
 
-/// The steps that take the address away; none when it isn't here. Whether the kernel keeps secondaries is asked for each link.
+/// Returns the steps that remove the address; none if it is absent. `promotes` tells whether a link
+/// promotes secondaries.
 pub(crate) fn stop(
     wanted: &Wanted,
     seen: &Seen,
@@ -91,8 +92,8 @@ pub(crate) fn stop(
     let mut steps = Vec::new();
     for here in places(wanted, seen) {
         steps.push(remove(here));
-        // When a primary IPv4 address goes, the kernel takes the secondaries of its subnet along (unless
-        // promote_secondaries is set). They are not ours to lose.
+        // Removing a primary IPv4 address also removes the secondaries of its subnet, unless
+        // promote_secondaries is set. Add them back.
         if here.ip.is_ipv4() && !here.secondary && !promotes(seen.link(here.link)) {
             let endangered = seen.addresses.iter().filter(|other| {
                 other.link == here.link
@@ -123,7 +124,7 @@ pub(crate) fn stop(
     steps
 }
 
-/// The address as it is here now, to be held for some more time. None where it isn't.
+/// Returns the current address for a lease renewal, or `None` if it is absent.
 pub(crate) fn renewed(wanted: &Wanted, seen: &Seen) -> Option<NewAddress> {
     let here = places(wanted, seen).next()?;
     Some(NewAddress {
@@ -135,7 +136,7 @@ pub(crate) fn renewed(wanted: &Wanted, seen: &Seen) -> Option<NewAddress> {
     })
 }
 
-/// Is the address here, and does it serve?
+/// Checks whether the address is present and working.
 pub(crate) fn check(wanted: &Wanted, seen: &Seen) -> Health {
     let Some(here) = places(wanted, seen).next() else {
         return Health::NotRunning {
@@ -174,7 +175,7 @@ pub(crate) fn check(wanted: &Wanted, seen: &Seen) -> Health {
     Health::Running { link: link.index }
 }
 
-/// What is wrong with an interface that should carry the address.
+/// Describes why an interface cannot carry the address.
 pub(crate) fn link_trouble(link: &SeenLink) -> String {
     if link.up {
         format!(
@@ -233,7 +234,7 @@ pub(crate) fn find_home(wanted: &Wanted, seen: &Seen) -> Result<Home, Refusal> {
             })
     };
     let found = best(&mut { on_subnet }).or_else(|| best(&mut { routed }));
-    // The address may be here already, alone in its subnet.
+    // The address may already be present as the only one in its subnet.
     let present = places(wanted, seen).next();
     match (found, nic, present) {
         (Some((link, _, prefix)), _, _) => Ok(Home {
@@ -258,7 +259,8 @@ pub(crate) fn find_home(wanted: &Wanted, seen: &Seen) -> Result<Home, Refusal> {
     }
 }
 
-/// Where the address is now, in so far as it is ours: on the given interface, else on any but loopback.
+/// Returns the managed instances of the address: on the configured interface, or else on any but
+/// loopback.
 fn places<'a>(wanted: &'a Wanted, seen: &'a Seen) -> impl Iterator<Item = &'a SeenAddress> {
     seen.addresses.iter().filter(|a| {
         a.ip == wanted.ip

@@ -1,4 +1,4 @@
-//! The OCF side: which action, with which parameters, ends with which status and reason.
+//! OCF entry point: maps an action and its parameters to an exit status and reason.
 
 use std::io::{self, Read, Write};
 use std::process::{Child, Stdio};
@@ -14,7 +14,8 @@ use crate::net::nft::Nft;
 use crate::ocf::{self, Env, Refusal};
 use crate::terms::OcfExit;
 
-/// How long an interface that was just switched on may take to carry a speaker.
+/// Maximum wait for the speaker to leave the fault state, for example on an interface that just
+/// came up.
 const FIT_MS: u64 = 5000;
 const LOOK: Duration = Duration::from_millis(10);
 
@@ -63,7 +64,7 @@ async fn start(env: &Env) -> Result<Answer, Refusal> {
                 return Err(Refusal::error(answer.text));
             }
             None if Mono::now() >= until => {
-                // It is ours, and nobody can reach it.
+                // Kill our child, since it is unreachable.
                 let _ = child.kill();
                 return Err(Refusal::error("the speaker does not listen".to_owned()));
             }
@@ -72,7 +73,7 @@ async fn start(env: &Env) -> Result<Answer, Refusal> {
     }
 }
 
-/// It inherits nothing but the environment.
+/// Spawns the speaker, which inherits only the environment.
 fn spawn(env: &Env) -> io::Result<Child> {
     let mut command = ocf::lasting("vrrp", &["speak"]);
     command.env_clear().envs(env).stderr(Stdio::piped());
@@ -93,7 +94,8 @@ async fn answer_of(env: &Env) -> Result<Answer, Refusal> {
     answer.ok_or_else(|| Refusal::error("the speaker has just ended".to_owned()))
 }
 
-/// After a speaker was killed, its addresses are here for a moment. What stays is not ours to touch.
+/// Waits for the addresses of a killed speaker to expire. Any that remain belong to something else
+/// and are not touched.
 async fn await_absence(param: &Param) -> Result<(), Refusal> {
     let kernel = Kernel::connect().map_err(|e| Refusal::error(e.to_string()))?;
     let until = Mono::now().plus(hold::GONE_MS);
@@ -120,7 +122,8 @@ async fn await_absence(param: &Param) -> Result<(), Refusal> {
     }
 }
 
-/// Ends without a farewell. The attribute stays, as whoever goes on reads it.
+/// Stops the speaker without a priority 0 advert. The attribute is kept for the target node to
+/// read.
 async fn migrate_to(env: &Env) -> Result<(), Refusal> {
     if ask(env, &Request::Status).await?.is_none() {
         return Err(Refusal::new(OcfExit::NOT_RUNNING, "no speaker runs here"));
@@ -128,7 +131,7 @@ async fn migrate_to(env: &Env) -> Result<(), Refusal> {
     end(env, &Request::HandOver).await
 }
 
-/// Master at once, if the speaker that let go in our favour was.
+/// Starts the speaker, as master immediately if the source node's speaker was master.
 async fn migrate_from(env: &Env) -> Result<(), Refusal> {
     let source = env.get("OCF_RESKEY_CRM_meta_migrate_source");
     let was = match source {
@@ -139,7 +142,7 @@ async fn migrate_from(env: &Env) -> Result<(), Refusal> {
     let begun = Mono::now();
     start(env).await?;
     let param = param::read(env)?;
-    // Outsiders that heard nothing for so long have taken over: then we are elected like anybody.
+    // After this long, external peers have taken over, so a normal election applies.
     let patience_ms = u64::from(param.missed) * u64::from(param.interval_ms);
     if was.as_deref() == Some("master") && Mono::now() < begun.plus(patience_ms) {
         ask(env, &Request::Inherit).await?;
@@ -153,7 +156,7 @@ async fn stop(env: &Env) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Ends the speaker, by force if it does not answer, and sees that its addresses are gone.
+/// Stops the speaker, kills it if it does not respond, and waits until its addresses are gone.
 async fn end(env: &Env, request: &Request) -> Result<(), Refusal> {
     let was_here = control::path(env).exists();
     if control::ask(env, request).await.is_err() {
@@ -163,7 +166,7 @@ async fn end(env: &Env, request: &Request) -> Result<(), Refusal> {
         })?;
     }
     if param::refuses(env) {
-        // A speaker that was killed has left its rules.
+        // A killed speaker leaves its rules behind.
         let opened = closed::remove(env).await;
         opened.map_err(|e| {
             Refusal::error(format!("failed to remove the rules of accept=false: {e}"))
@@ -174,7 +177,7 @@ async fn end(env: &Env, request: &Request) -> Result<(), Refusal> {
     }
     let ours = param::leftovers(env);
     let kernel = Kernel::connect().map_err(|e| Refusal::error(e.to_string()))?;
-    // An address that is still there then was set by somebody else, for good.
+    // An address that outlasts this wait was added permanently by something else.
     let until = Mono::now().plus(hold::GONE_MS);
     while Mono::now() < until {
         let seen = kernel.seen(None).await;
@@ -188,7 +191,7 @@ async fn end(env: &Env, request: &Request) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// A speaker that was killed has left the interface of its virtual MAC, too.
+/// Removes the virtual MAC interface that a killed speaker left behind.
 async fn remove_interface(env: &Env) {
     if let Ok(param) = param::read(env)
         && param.vmac
@@ -211,12 +214,12 @@ async fn reload(env: &Env) -> Result<(), Refusal> {
 
 async fn monitor(env: &Env) -> Result<(), Refusal> {
     match ask(env, &Request::Status).await? {
-        // That it isn't here is no news to a probe.
+        // A probe that finds nothing needs no exit reason.
         None if ocf::is_probe(env) => Err(Refusal::new(OcfExit::NOT_RUNNING, "")),
         None => Err(Refusal::new(OcfExit::NOT_RUNNING, "the speaker has ended")),
         Some(answer) if answer.state == "fault" => Err(Refusal::error(answer.text)),
         Some(answer) => {
-            // People read it on the command line; the cluster has the attribute.
+            // This output is for operators; the cluster uses the attribute.
             drop(writeln!(io::stdout(), "{}", answer.text));
             Ok(())
         }

@@ -1,5 +1,5 @@
-//! Waking up when there is something to read, or at a time of the clock that counts suspend: a machine that slept knows at once that it
-//! is late.
+//! Readiness and timer wake-ups. The timer counts suspend, so a host that resumes knows immediately
+//! that it is late.
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -10,7 +10,7 @@ use rustix::time::{
 };
 use tokio::io::unix::AsyncFd;
 
-/// Has the runtime tell when there is something to read.
+/// Registers a descriptor with the runtime for readiness notifications.
 #[expect(
     deprecated,
     reason = "what is given here owns its descriptor, and the other form needs `unsafe`"
@@ -19,24 +19,26 @@ pub(super) fn watched<T: AsRawFd>(owner: T) -> io::Result<AsyncFd<T>> {
     AsyncFd::new(owner)
 }
 
-/// One timer of the kernel.
+/// A `timerfd` timer.
 pub(super) struct Alarm(AsyncFd<OwnedFd>);
 
 impl Alarm {
+    /// Creates the timer.
+    ///
     /// # Errors
-    /// The kernel has no timer for us.
+    /// Fails if the kernel cannot create one.
     pub(super) fn new() -> io::Result<Self> {
         let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
         let timer = timerfd_create(TimerfdClockId::Boottime, flags)?;
         Ok(Self(watched(timer)?))
     }
 
-    /// Waits until [`crate::clock::boot_us`] is at least this.
+    /// Waits until [`crate::clock::boot_us`] reaches `at_us`.
     ///
     /// # Errors
-    /// The timer can't be set.
+    /// Fails if the timer cannot be set.
     pub(super) async fn until(&self, at_us: u64) -> io::Result<()> {
-        // A timer set to 0 is off.
+        // A value of 0 disarms the timer.
         let at_us = at_us.max(1);
         let zero = Timespec {
             tv_sec: 0,
@@ -53,7 +55,7 @@ impl Alarm {
         while crate::clock::boot_us() < at_us {
             timerfd_settime(&self.0, TimerfdTimerFlags::ABSTIME, &timer)?;
             let mut ready = self.0.readable().await?;
-            // Whether this was our time or an older one is seen by the clock.
+            // This may be a stale expiry; the loop checks the clock.
             let mut count = [0; 8];
             let _ = rustix::io::read(&self.0, &mut count);
             ready.clear_ready();

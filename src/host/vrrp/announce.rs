@@ -1,10 +1,11 @@
-//! When addresses are announced again: in a burst at once, in a second one for switches that were not ready, and now and then.
+//! Schedule of repeated address announcements: an immediate burst, a second one for switches that
+//! were not ready, and periodic refreshes.
 
 use std::collections::VecDeque;
 
 use super::param::Announcing;
 
-/// When addresses are announced again.
+/// Pending announcement times.
 #[derive(Default)]
 pub(super) struct Bursts {
     at_us: VecDeque<u64>,
@@ -12,7 +13,7 @@ pub(super) struct Bursts {
 }
 
 impl Bursts {
-    /// The first announcement was made just now.
+    /// Starts the schedule, right after the first announcement.
     pub(super) fn begin(&mut self, now_us: u64, says: Announcing) {
         let pause_us = says.interval_ms * 1000;
         let burst = |from_us: u64, first: u32| {
@@ -31,7 +32,7 @@ impl Bursts {
         burst.into_iter().chain(self.refresh_us).min()
     }
 
-    /// However many are due, one says it.
+    /// Whether an announcement is due. One covers all that are overdue.
     pub(super) fn is_due(&mut self, now_us: u64, says: Announcing) -> bool {
         let is_due = self.next_us().is_some_and(|at| at <= now_us);
         while self.at_us.front().is_some_and(|at| *at <= now_us) {

@@ -1,5 +1,6 @@
-//! The node attributes `vrrp-NAME`, by which rules and people know where the speaker stands, and `#vrrp-NAME` with more of it. A thread
-//! of its own sets them: the tool takes its time, and must not run with the priority of the election.
+//! Publishes the speaker's state as the node attribute `vrrp-NAME`, for rules and operators, and
+//! its detailed status as `#vrrp-NAME`. A separate thread does this, because `attrd_updater` is
+//! slow and must not run at the election's priority.
 
 use std::io;
 use std::path::Path;
@@ -13,19 +14,19 @@ use crate::clock::Mono;
 use crate::ocf::Env;
 use crate::process::{Ended, How, Spec, run};
 
-/// After this time a tool that hangs is killed.
+/// Timeout of `attrd_updater`.
 const LIMIT: Duration = Duration::from_secs(5);
 const AGAIN: Duration = Duration::from_secs(5);
-/// The story, which no rule reads, is said again after so many times.
+/// The detailed status, which no rule reads, is refreshed after this many state updates.
 const STORY_AGAIN: u32 = 12;
-/// And not sooner than this, however often it changes.
+/// Minimum interval between updates of the detailed status.
 const STORY_PAUSE_MS: u64 = 1000;
 const TOOL: &str = "attrd_updater";
 
-/// Starts the thread. It sets what was sent last, and ends with the sender.
+/// Starts the thread, which publishes the latest status until the sender is dropped.
 ///
 /// # Errors
-/// There is no thread.
+/// Fails if the thread cannot be started.
 pub(super) fn keep(env: &Env) -> io::Result<watch::Sender<Story>> {
     let env = env.clone();
     let (sender, mut stories) = watch::channel(Story::default());
@@ -40,13 +41,14 @@ pub(super) fn keep(env: &Env) -> io::Result<watch::Sender<Story>> {
                 let (mut said, mut times, mut next) = (String::new(), 0, Mono::now());
                 while changed.is_ok() {
                     let story = stories.borrow_and_update().clone();
-                    // Said again and again: a daemon that began anew has forgotten it.
+                    // Refresh periodically, since a restarted daemon has lost the attribute.
                     let _ = call(&env, "", &["-U", &story.state]).await;
                     let value = story.value();
                     times += 1;
                     let is_new = value != said;
-                    // Two others that take turns as master with each advert would have the whole cluster write it down.
-                    // Whoever stopped the speaker removes both, and neither must come back.
+                    // Rate-limit, or two peers alternating as master would cause a cluster-wide
+                    // write per advert. After a stop, which removes both attributes, neither may be
+                    // set again.
                     let is_due = Mono::now() >= next && stories.has_changed().is_ok();
                     if is_due && (is_new || times >= STORY_AGAIN) {
                         let is_known = call(&env, "#", &["-U", &value]).await.is_some();
@@ -66,22 +68,22 @@ pub(super) fn keep(env: &Env) -> io::Result<watch::Sender<Story>> {
     Ok(sender)
 }
 
-/// Removes them from this node.
+/// Removes both attributes from this node.
 pub(super) async fn remove(env: &Env) {
     for kind in ["", "#"] {
-        // Who has no cluster has no attribute.
+        // Outside a cluster there is no attribute to remove.
         let _ = call(env, kind, &["-D"]).await;
     }
 }
 
-/// The word on another node.
+/// Returns the state attribute of another node.
 pub(super) async fn on(env: &Env, node: &str) -> Option<String> {
     let said = call(env, "", &["-Q", "-N", node]).await?.stdout.text();
     let (_, value) = said.split_once("value=\"")?;
     Some(value.split('"').next()?.to_owned())
 }
 
-/// `kind` begins the name of the attribute.
+/// Runs `attrd_updater`. `kind` is the prefix of the attribute name.
 async fn call(env: &Env, kind: &str, words: &[&str]) -> Option<Ended> {
     let path = env
         .get("PATH")
@@ -90,7 +92,7 @@ async fn call(env: &Env, kind: &str, words: &[&str]) -> Option<Ended> {
         .split(':')
         .map(|dir| Path::new(dir).join(TOOL))
         .find(|tool| tool.is_file())?;
-    // An instance of a clone has the name of its clone.
+    // Clone instances share the name of their clone.
     let resource = name(env).split(':').next().unwrap_or_default();
     let mut spec = Spec::new(tool)
         .arg("-n")

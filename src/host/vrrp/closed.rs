@@ -1,5 +1,6 @@
-//! Addresses that can be routed through and not be talked to, as VRRP has it without accept mode: packets from and to them are dropped. The
-//! rules are there for as long as the speaker is, since they mean nothing while the addresses are elsewhere.
+//! VRRP without accept mode: traffic can be routed through the addresses, but packets from and to
+//! them are dropped. The rules stay for the speaker's lifetime, since they have no effect while the
+//! addresses are elsewhere.
 // spec keepalived §3.6
 
 use std::net::IpAddr;
@@ -9,17 +10,17 @@ use super::param::Param;
 use crate::net::nft::{Nft, NftError};
 use crate::ocf::Env;
 
-/// The table of a resource.
+/// Returns the nftables table name of the resource.
 fn table(env: &Env) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
     let name: String = name(env).chars().map(plain).collect();
     format!("systole_vrrp_{name}")
 }
 
-/// Sets the rules that the parameters ask for, or none.
+/// Installs or removes the rules according to the parameters.
 ///
 /// # Errors
-/// Says what `nft` has against it, with the parameter.
+/// Returns the `nft` error, prefixed with the parameter.
 pub(super) async fn set(env: &Env, param: &Param) -> Result<(), String> {
     let ips: Vec<IpAddr> = param.all().map(|address| address.ip).collect();
     let done = match Nft::find() {
@@ -31,12 +32,12 @@ pub(super) async fn set(env: &Env, param: &Param) -> Result<(), String> {
     done.map_err(|error| format!("accept={accept}: {error}"))
 }
 
-/// Removes them, if there are any.
+/// Removes the rules, if present.
 ///
 /// # Errors
-/// Says what `nft` has against it.
+/// Returns the `nft` error.
 pub(super) async fn remove(env: &Env) -> Result<(), NftError> {
-    // Where there is no program there are no rules of ours.
+    // Without `nft`, no rules can have been installed.
     let Ok(nft) = Nft::find() else { return Ok(()) };
     let done = nft.ask(&["delete", "table", "inet", &table(env)]).await;
     match done {
@@ -45,7 +46,7 @@ pub(super) async fn remove(env: &Env) -> Result<(), NftError> {
     }
 }
 
-/// Neighbours must still find the addresses, which with IPv6 is a conversation with them.
+/// Renders the table. IPv6 neighbour discovery is exempt, so that the addresses stay resolvable.
 fn text(table: &str, ips: &[IpAddr]) -> String {
     let side = |word: &str| -> String {
         let rule = |ip: &IpAddr| match ip {

@@ -1,5 +1,6 @@
-//! How the agent talks to its speaker: one line of JSON each way, on a socket that only we may open. Who listens there is alive, so no
-//! file with a process number can lie.
+//! Control protocol between the agent and its speaker: one JSON line each way over a private
+//! socket. A listening socket proves that the speaker is alive, so there is no PID file to go
+//! stale.
 
 use std::fs;
 use std::io;
@@ -15,43 +16,44 @@ use tokio::sync::{mpsc, oneshot};
 use super::together::Stand;
 use crate::ocf::{Env, Refusal};
 
-/// A speaker answers within milliseconds. Who needs so long is frozen.
+/// Response timeout. A speaker normally responds within milliseconds, so exceeding it means that it
+/// is hung.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Longest request: the parameters of a resource.
+/// Maximum size of a request, which may contain all resource parameters.
 const LONGEST: u64 = 1 << 20;
 
-/// What the agent wants of its speaker.
+/// A request to the speaker.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// How it is.
+    /// Report the current state.
     Status,
-    /// Parameters changed.
+    /// Apply changed parameters.
     Reload(Env),
-    /// Another speaker of the cluster was master, and has let go.
+    /// Become master: the cluster's previous speaker was master and has handed over.
     Inherit,
-    /// Say farewell, and end.
+    /// Send a priority 0 advert and exit.
     Stop,
-    /// End without a word: another speaker of the cluster goes on.
+    /// Exit silently, because another speaker of the cluster takes over.
     HandOver,
-    /// Another speaker of this machine, which changes with this one, stands there.
+    /// State update from another local speaker in the same sync group.
     Together(Stand),
 }
 
-/// What the speaker says.
+/// The speaker's response.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Answer {
-    /// The word of the node attribute.
+    /// State, as published in the node attribute.
     pub(super) state: String,
-    /// What people read.
+    /// Human-readable status.
     pub(super) text: String,
-    /// Why the request was not carried out.
+    /// Error, if the request failed.
     pub(super) refusal: Option<Refusal>,
-    /// Where it stands, for those who change with it.
+    /// State for the other members of the sync group.
     #[serde(default)]
     pub(super) stand: Option<Stand>,
 }
 
-/// Where the speaker of a resource listens.
+/// Returns the path of the resource's control socket.
 pub(super) fn path(env: &Env) -> PathBuf {
     path_of(env, name(env))
 }
@@ -66,24 +68,24 @@ fn path_of(env: &Env, name: &str) -> PathBuf {
         .with_added_extension("socket")
 }
 
-/// The resource.
+/// Returns the resource name.
 pub(super) fn name(env: &Env) -> &str {
     env.get("OCF_RESOURCE_INSTANCE")
         .map_or("default", String::as_str)
 }
 
-/// Asks the speaker; none where no speaker runs.
+/// Sends a request to the speaker. Returns `None` if it is not running.
 ///
 /// # Errors
-/// It runs, and does not answer.
+/// Fails if it is running but does not respond.
 pub(super) async fn ask(env: &Env, request: &Request) -> io::Result<Option<Answer>> {
     ask_of(env, name(env), request, PATIENCE).await
 }
 
-/// The same of the speaker of any resource, which may take so long.
+/// Sends a request to the speaker of the named resource, with the given timeout.
 ///
 /// # Errors
-/// It runs, and does not answer.
+/// Fails if it is running but does not respond.
 pub(super) async fn ask_of(
     env: &Env,
     name: &str,
@@ -103,12 +105,12 @@ pub(super) async fn ask_of(
         Ok::<_, io::Error>(serde_json::from_str(&answer)?)
     };
     let answer = match tokio::time::timeout(patience, talk).await? {
-        // It was killed, and the kernel was still closing what it had.
+        // The speaker was killed and the kernel was still closing its sockets.
         Err(error) if is_end(&error) => return Ok(None),
         answer => answer?,
     };
     if matches!(request, Request::Stop | Request::HandOver) {
-        // The line is closed when the speaker has cleaned up.
+        // The connection closes once the speaker has cleaned up.
         let mut rest = String::new();
         tokio::time::timeout(patience, reader.read_to_string(&mut rest)).await??;
     }
@@ -120,12 +122,12 @@ fn is_end(error: &io::Error) -> bool {
     matches!(error.kind(), ConnectionReset | BrokenPipe)
 }
 
-/// Ends a speaker that does not answer. Its addresses end by themselves.
+/// Kills an unresponsive speaker. Its addresses expire by themselves.
 pub(super) async fn kill(env: &Env) -> io::Result<()> {
     let Ok(stream) = UnixStream::connect(path(env)).await else {
         return Ok(());
     };
-    // Whoever made the socket listen, as the kernel knows it.
+    // The kernel reports the PID of the listening process.
     let pid = stream
         .peer_cred()?
         .pid()
@@ -134,19 +136,19 @@ pub(super) async fn kill(env: &Env) -> io::Result<()> {
         return Err(io::Error::other("nobody knows the speaker's process"));
     };
     match rustix::process::kill_process(pid, rustix::process::Signal::KILL) {
-        // It has ended by itself.
+        // It has already exited.
         Err(rustix::io::Errno::SRCH) => Ok(()),
         done => Ok(done?),
     }
 }
 
-/// A request, and where its answer goes.
+/// A request and its response channel.
 pub(super) type Asked = (Request, oneshot::Sender<Answer>);
 
-/// Listens, in place of a speaker that is dead, for as long as somebody takes what is asked.
+/// Listens on the control socket, replacing a stale one, until the receiver is dropped.
 ///
 /// # Errors
-/// The socket can't be made.
+/// Fails if the socket cannot be created.
 pub(super) fn listen(env: &Env) -> io::Result<mpsc::Receiver<Asked>> {
     let path = path(env);
     let dir = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
@@ -159,7 +161,7 @@ pub(super) fn listen(env: &Env) -> io::Result<mpsc::Receiver<Asked>> {
         _ => {}
     }
     let listener = UnixListener::bind(&path)?;
-    // Who asks waits for the answer, so a few are many.
+    // Clients wait for their response, so a small queue suffices.
     let (sender, receiver) = mpsc::channel(16);
     tokio::spawn(async move {
         loop {

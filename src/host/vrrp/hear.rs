@@ -1,5 +1,5 @@
-//! What of all that arrives is an advert for us. Whoever drops the adverts of a master becomes a second one, so each refusal says
-//! what came, what was expected, and how the two agree again.
+//! Validates incoming adverts. Dropping a master's adverts leads to two masters, so each error
+//! states what was received, what was expected, and how to fix the mismatch.
 // spec keepalived §2.6
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,53 +7,53 @@ use std::net::IpAddr;
 
 use super::packet::{Auth, Checksum, Datagram, Unreadable, Version};
 
-/// What the adverts of our virtual router look like.
+/// Expected properties of adverts for this virtual router.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expected {
-    /// Which VRRP.
+    /// VRRP version.
     pub version: Version,
-    /// Our virtual router.
+    /// Virtual router ID.
     pub vrid: u8,
-    /// With version 2 all have the same interval.
+    /// Advert interval, which must match with version 2.
     pub interval_ms: u32,
-    /// What it has; the order does not matter.
+    /// Virtual addresses, in any order.
     pub addresses: Vec<IpAddr>,
-    /// How they are signed.
+    /// Authentication.
     pub auth: Auth,
-    /// The password of AH.
+    /// Password for AH authentication.
     pub ah_password: Option<String>,
-    /// Whoever else speaks is not heard; empty with multicast.
+    /// Permitted senders; empty with multicast.
     pub peers: Vec<IpAddr>,
-    /// Least and greatest time to live; multicast has to come from this network.
+    /// Minimum and maximum TTL. Multicast adverts must come from the local network.
     pub ttl: (u8, u8),
-    /// Do not compare the addresses of a master that is the same as before.
+    /// Whether to skip the address comparison for an unchanged master.
     pub trusts_master: bool,
 }
 
-/// An advert that we obey, or answer.
+/// An accepted advert.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heard {
-    /// Who.
+    /// Sender address.
     pub from: IpAddr,
-    /// 0 is a farewell.
+    /// Sender's priority; 0 means that it is resigning.
     pub priority: u8,
-    /// The pause between its adverts.
+    /// Sender's advert interval.
     pub interval_ms: u32,
-    /// How it was summed.
+    /// Checksum variant used.
     pub checksum: Checksum,
 }
 
-/// An advert for our virtual router that we can't use.
+/// A rejected advert for this virtual router.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("dropped an advert of {from}: {why}")]
 pub struct Dropped {
-    /// Who sent it.
+    /// Sender address.
     pub from: IpAddr,
-    /// What is wrong with it.
+    /// Reason for the rejection.
     pub why: Why,
 }
 
-/// What is wrong with an advert.
+/// Reason for rejecting an advert.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the texts say it")]
 pub enum Why {
@@ -77,24 +77,25 @@ pub enum Why {
     Stranger,
 }
 
-/// What is remembered between adverts.
+/// Validation state kept between adverts.
 #[derive(Debug, Clone, Default)]
 pub struct Ear {
     master: Option<IpAddr>,
-    /// Of each speaker, with AH.
+    /// Last AH sequence number of each sender.
     sequences: BTreeMap<IpAddr, u32>,
 }
 
 impl Ear {
-    /// Speakers that start anew count from the beginning, so what they said before is forgotten when the master changes.
+    /// Resets the state when the master changes, since a restarted speaker restarts its sequence
+    /// numbers.
     pub fn forget(&mut self) {
         *self = Self::default();
     }
 
-    /// An advert for us, or nothing where another virtual router is meant.
+    /// Validates an advert. Returns `None` if it is for another virtual router.
     ///
     /// # Errors
-    /// Says why an advert for our virtual router is of no use.
+    /// Returns why an advert for this virtual router is rejected.
     pub fn hear(
         &mut self,
         datagram: &Datagram<'_>,
@@ -235,7 +236,7 @@ mod tests {
         }
     }
 
-    /// What our ear says to an advert that was sent so.
+    /// Builds a packet from the advert and returns the validation result.
     fn hear(ear: &mut Ear, advert: &Advert, expected: &Expected, ttl: u8, number: u32) -> String {
         let message = advert.message(FROM.into(), GROUP_V4.into(), Checksum::Pseudo);
         let packet = Envelope {
@@ -254,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_say_what_came_and_how_to_agree() {
+    fn rejections_explain_mismatch_and_fix() {
         let (right, ours) = (advert(), expected());
         let say = |advert: &Advert, expected: &Expected, ttl| {
             hear(&mut Ear::default(), advert, expected, ttl, 1)
@@ -316,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn signed_adverts_are_heard_once() {
+    fn replayed_ah_adverts_are_rejected() {
         let mut ear = Ear::default();
         let ours = Expected {
             auth: Auth::Ah,

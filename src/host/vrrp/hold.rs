@@ -1,5 +1,5 @@
-//! Addresses that end by themselves. Each is set for two seconds and renewed long before: where the speaker is frozen or killed, the
-//! kernel takes it away, and nobody else has to.
+//! Leased addresses of a speaker. Each has a lifetime of two seconds and is renewed well before
+//! that, so the kernel removes it if the speaker hangs or is killed.
 
 use rtnetlink::Handle;
 
@@ -9,20 +9,20 @@ use crate::net::lease::RENEW_MS;
 use crate::net::link::{Kernel, LinkError, promotes_secondaries};
 use crate::net::{NewAddress, Seen, Step, broadcast_of};
 
-/// Renewed so often.
+/// Renewal interval.
 pub(super) const RENEW_US: u64 = RENEW_MS * 1000;
 
-/// The hands of a speaker on the kernel's addresses.
+/// Netlink handle for managing a speaker's addresses.
 pub(super) struct Holder {
     kernel: Kernel,
     handle: Handle,
 }
 
 impl Holder {
-    /// Connects.
+    /// Opens the netlink connections.
     ///
     /// # Errors
-    /// Says why there is no connection.
+    /// Fails if a socket cannot be opened.
     pub(super) fn connect() -> Result<Self, LinkError> {
         let (connection, handle, _) = rtnetlink::new_connection().map_err(LinkError::Socket)?;
         tokio::spawn(connection);
@@ -32,23 +32,23 @@ impl Holder {
         })
     }
 
-    /// For changes of links.
+    /// Returns the netlink handle, for link changes.
     pub(super) fn handle(&self) -> &Handle {
         &self.handle
     }
 
-    /// What the kernel has.
+    /// Reads the kernel's links and addresses.
     ///
     /// # Errors
-    /// Says what it has against the question.
+    /// Returns the kernel's error.
     pub(super) async fn seen(&self) -> Result<Seen, LinkError> {
         self.kernel.seen(None).await
     }
 
-    /// Sets an address, or gives it more time.
+    /// Adds an address or renews its lease.
     ///
     /// # Errors
-    /// The kernel's words, with the address.
+    /// Returns the kernel's error, with the address.
     pub(super) async fn hold(&self, link: u32, address: &Address) -> Result<(), String> {
         let (ip, prefix) = (address.ip, address.prefix);
         let wanted = NewAddress {
@@ -60,7 +60,7 @@ impl Holder {
             preferred_s: None,
             valid_s: None,
             proto: None,
-            // The election has decided who has it; nobody can wait a second for the kernel to ask.
+            // The election has chosen the owner; duplicate address detection would cost a second.
             nodad: true,
             noprefixroute: false,
         };
@@ -68,20 +68,21 @@ impl Holder {
         held.map_err(|e| e.to_string())
     }
 
-    /// Takes an address away. Gone already is fine.
+    /// Removes an address. Succeeds if it is already absent.
     ///
     /// # Errors
-    /// Says what the kernel has against it.
+    /// Returns the kernel's error.
     pub(super) async fn release(&self, link: u32, address: &Address) -> Result<(), LinkError> {
         let Address { ip, prefix, .. } = *address;
         self.kernel.apply(&Step::Remove { link, ip, prefix }).await
     }
 }
 
-/// Where addresses go, each with the number of its interface; the kernel is told to keep others of the subnet when one ends.
+/// Pairs each address with its interface index, and enables `promote_secondaries` so that one
+/// expiring keeps the others.
 ///
 /// # Errors
-/// Names the interface that is missing.
+/// Names the missing interface.
 pub(super) fn homes<'a>(
     addresses: impl Iterator<Item = &'a Address>,
     home: u32,

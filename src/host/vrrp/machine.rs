@@ -1,14 +1,18 @@
-//! The election, as one speaker sees it. Masters speak, backups wait; who waits longest hears another become master before its own
-//! time is up, since patience shrinks with priority.
+//! VRRP election state machine of one speaker. The master sends adverts and backups wait. A higher
+//! priority gives a shorter timeout, so lower-priority backups hear the new master before their own
+//! timers expire.
 //!
 //! ```text
-//!  last advert        ask who has the address      down: master
+//!  last advert        probe for the address        down: master
 //!  |--- interval ---|--- interval ---|--?---?---?---|- skew -|
 //! ```
-//! VRRP has no proof that the other is dead. So before a silent master's addresses are taken, the network is asked for them: who answers
-//! still has them, and only its adverts are lost (`contested`). A master that is heard, and is less than we are, need not be asked for.
 //!
-//! Times are microseconds: rounded ones would make speakers of different priority equally patient at short intervals.
+//! VRRP cannot prove that a peer is dead, so the addresses of a silent master are probed before
+//! they are taken. A reply means that the master still has them and only its adverts are lost
+//! (`contested`). No probe is needed for a lower-priority master whose adverts arrive.
+//!
+//! Times are in microseconds, because rounding would give different priorities the same timeout at
+//! short intervals.
 // spec keepalived §3.2, §3.3, §3.4, §9.5
 
 use std::net::IpAddr;
@@ -16,118 +20,118 @@ use std::net::IpAddr;
 use super::packet::Version;
 use crate::net::garp::{Mac, mac_text};
 
-/// What the election needs to know of us.
+/// Election settings of this speaker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// 255 is the owner of the addresses, who is master from the start.
+    /// Priority. 255 is the address owner, which starts as master.
     pub priority: u8,
-    /// It decides how long a skew is, and whose interval counts.
+    /// VRRP version, which determines the skew time and whose interval applies.
     pub version: Version,
-    /// The pause between our adverts.
+    /// Advert interval.
     pub interval_us: u64,
-    /// So many adverts are missing before a master counts as silent.
+    /// Number of missed adverts after which the master is considered down.
     pub missed: u32,
-    /// Take over from a master that is less than we are.
+    /// Whether to preempt a lower-priority master.
     pub preempt: bool,
-    /// Obey such a master for so long.
+    /// Delay before preempting.
     pub preempt_delay_us: u64,
-    /// Ask the network before addresses of a silent master are taken.
+    /// Whether to probe for a silent master's addresses before taking them.
     pub ask: bool,
-    /// As master, answer whoever is less with an advert at once.
+    /// Whether a master answers a lower-priority advert immediately with its own.
     pub answer_lower: bool,
-    /// Send one more advert before giving in, so that the other announces again.
+    /// Whether to send one more advert before yielding, so that the new master announces again.
     pub last_word: bool,
-    /// Where our adverts come from: the greater one wins between equals.
+    /// Source address of adverts. The higher address wins at equal priority.
     pub source: IpAddr,
-    /// Listen for so long before we take part.
+    /// Time to listen before joining the election.
     pub startup_delay_us: u64,
 }
 
-/// Where other speakers of this machine stand that change with us, as members of keepalived's `vrrp_sync_group` do.
+/// State of the other local speakers in the sync group (keepalived's `vrrp_sync_group`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Others {
-    /// There are none, or they leave it to us.
+    /// There are none, or they impose no constraint.
     #[default]
     Free,
-    /// One of them can't be master, and so we can't.
+    /// One of them cannot be master, so this one cannot either.
     Wait,
     /// One of them is master.
     Lead,
 }
 
-/// What happened.
+/// Input to the state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The interface can carry the addresses.
     Fit,
-    /// It can't, for this reason.
+    /// The interface is unusable, for this reason.
     Unfit(String),
-    /// Another speaker is master. Whatever we drop does not come here.
+    /// A valid advert arrived from another speaker.
     Heard {
-        /// Who.
+        /// Sender address.
         from: IpAddr,
-        /// 0 is a farewell.
+        /// Sender's priority; 0 means that it is resigning.
         priority: u8,
-        /// The pause between its adverts.
+        /// Sender's advert interval.
         interval_us: u64,
     },
-    /// Another machine answered that it has one of the addresses.
+    /// Another host answered a probe for one of the addresses.
     Claimed(Mac),
-    /// The time of [`Machine::wake_us`] has come.
+    /// The deadline from [`Machine::wake_us`] has passed.
     Woke,
     /// Settings changed.
     Configured(Settings),
-    /// Speakers that change with us stand there now.
+    /// The state of the sync group changed.
     Others(Others),
-    /// A speaker of our cluster was master and has let go, in our favour.
+    /// The cluster's previous speaker was master and has handed over to this one.
     Inherited,
-    /// The speaker ends here, and outsiders shall take over.
+    /// The speaker stops, and an external peer should take over.
     Stopped,
-    /// The speaker ends here, and one of ours goes on: outsiders hear nothing.
+    /// The speaker stops silently, because another cluster node takes over.
     HandedOver,
 }
 
-/// What is to be done, in this order.
+/// Output of the state machine, to be applied in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
     /// Send an advert with this priority.
     Advertise(u8),
-    /// Set the addresses.
+    /// Add the addresses.
     Take,
     /// Remove the addresses.
     Drop,
-    /// Tell the network who has the addresses.
+    /// Announce the addresses to the network.
     Announce,
-    /// Ask the network who has the addresses.
+    /// Probe the network for the addresses.
     Ask,
 }
 
-/// A master that we hear.
+/// A master whose adverts are received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Other {
-    /// Where its adverts come from.
+    /// Source address of its adverts.
     pub from: IpAddr,
     /// Its priority.
     pub priority: u8,
 }
 
-/// Where we stand.
+/// Election state of this speaker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum State {
-    /// We can't take part.
+    /// The speaker cannot take part in the election.
     Fault(String),
-    /// Somebody else is master, or nobody yet.
+    /// Another speaker is master, or none is yet.
     Backup(Option<Other>),
-    /// No adverts arrive, and somebody has the addresses.
+    /// No adverts arrive, but another host has the addresses.
     Contested(Mac),
-    /// The addresses are here.
+    /// This speaker holds the addresses.
     Master,
-    /// No more.
+    /// The speaker has stopped.
     Ended,
 }
 
 impl State {
-    /// The word of the node attribute.
+    /// Returns the value of the node attribute.
     pub fn word(&self) -> &'static str {
         match self {
             Self::Fault(_) => "fault",
@@ -138,7 +142,7 @@ impl State {
         }
     }
 
-    /// What people read, with our own priority.
+    /// Returns a human-readable status that includes the local priority.
     pub fn text(&self, priority: u8) -> String {
         match self {
             Self::Fault(why) => format!("fault: {why}"),
@@ -157,42 +161,42 @@ impl State {
     }
 }
 
-/// The patience of a backup.
+/// Master-down timer of a backup.
 #[derive(Debug, Clone, Copy, Default)]
 struct Patience {
-    /// We are master then.
+    /// Time at which this speaker becomes master.
     down_us: u64,
-    /// The network is asked from here on.
+    /// Time of the first probe.
     ask_us: u64,
-    /// How many times it was.
+    /// Number of probes sent.
     asked: u32,
-    /// Who was master said farewell: there is nobody to ask for.
+    /// Whether the master resigned, so that no probe is needed.
     is_free: bool,
 }
 
-/// Times that the network is asked before addresses are taken: one question may be lost.
+/// Number of probes before taking the addresses, since one may be lost.
 const QUESTIONS: u32 = 3;
 
-/// One speaker.
+/// Election state machine of one speaker.
 #[derive(Debug, Clone)]
 pub struct Machine {
     settings: Settings,
     state: State,
-    /// Of the master that we obey; our own while there is none.
+    /// Advert interval of the current master, or the local one if there is none.
     master_interval_us: u64,
     patience: Patience,
     next_advert_us: u64,
-    /// First and last advert of a master that is less than we are.
+    /// Times of the first and last advert from a lower-priority master.
     lower_us: Option<(u64, u64)>,
-    /// Nothing was waited for yet.
+    /// Whether the speaker has not yet joined an election.
     is_new: bool,
     others: Others,
-    /// Until then somebody counts as master who is not to be replaced.
+    /// Until this time, another speaker counts as master and must not be replaced.
     obeys_until_us: u64,
 }
 
 impl Machine {
-    /// Begins without an interface.
+    /// Creates a speaker in the fault state, until the interface is checked.
     pub fn new(settings: Settings) -> Self {
         Self {
             master_interval_us: settings.interval_us,
@@ -207,22 +211,23 @@ impl Machine {
         }
     }
 
-    /// Where those stand who change with us.
+    /// Returns the state of the sync group.
     pub fn others(&self) -> Others {
         self.others
     }
 
-    /// Until then we leave the addresses to somebody whom we have heard, and so must those who change with us.
+    /// Returns the time until which this speaker, and thus its sync group, defers to another
+    /// master.
     pub fn obeys_until_us(&self) -> u64 {
         self.obeys_until_us
     }
 
-    /// Where we stand.
+    /// Returns the election state.
     pub fn state(&self) -> &State {
         &self.state
     }
 
-    /// What we were told.
+    /// Returns the current settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
@@ -239,13 +244,13 @@ impl Machine {
         }
     }
 
-    /// Something happened; what is to be done goes to the end of `effects`.
+    /// Handles one event and appends the resulting effects.
     pub fn step(&mut self, now_us: u64, event: Event, effects: &mut Vec<Effect>) {
         if self.state == State::Ended {
             return;
         }
         if self.state == State::Master && self.is_late(now_us) {
-            // Others have taken over meanwhile, or will: we listen first.
+            // A peer has taken over or is about to, so listen first.
             effects.push(Effect::Drop);
             self.back_up(now_us, None, 1);
         }
@@ -269,7 +274,7 @@ impl Machine {
             }
             Event::Configured(settings) => {
                 self.next_advert_us = self.next_advert_us.min(now_us + settings.interval_us);
-                // What was learnt of a master that we hear goes on.
+                // Keep the interval learnt from the current master.
                 let has_learnt =
                     settings.version == Version::V3 && matches!(self.state, State::Backup(Some(_)));
                 if !has_learnt {
@@ -307,7 +312,7 @@ impl Machine {
     }
 
     fn begin(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
-        // Who is master speaks within one interval, and a question covers an advert that is lost.
+        // A master advertises within one interval, and probing covers a lost advert.
         let is_short = self.is_new && self.settings.ask;
         let intervals = if is_short { 1 } else { self.settings.missed };
         let delay_us = if self.is_new {
@@ -319,19 +324,19 @@ impl Machine {
         self.lower_us = None;
         self.master_interval_us = self.settings.interval_us;
         self.back_up(now_us + delay_us, None, intervals);
-        // Whoever is master has spoken by then. Those who change with us wait for that, too.
+        // Any master has advertised by then. The sync group waits for that too.
         self.obeys_until_us = now_us + delay_us + self.settings.interval_us + self.skew_us();
         if self.settings.priority == u8::MAX && delay_us == 0 && self.others != Others::Wait {
             self.take_over(now_us, effects);
         }
     }
 
-    /// An election is won or lost for all who change together.
+    /// Follows the sync group, whose members win or lose an election together.
     fn follow(&mut self, now_us: u64, others: Others, effects: &mut Vec<Effect>) {
         self.others = others;
         let is_backup = matches!(self.state, State::Backup(_) | State::Contested(_));
         if others == Others::Wait && self.state == State::Master {
-            // Who has the others' addresses shall have ours, and need not wait for it.
+            // Resign, so that the group's new master can take these addresses without waiting.
             self.let_go(true, effects);
             self.back_up(now_us, None, self.settings.missed);
         } else if others == Others::Lead && is_backup && now_us >= self.obeys_until_us {
@@ -361,7 +366,7 @@ impl Machine {
         ]);
     }
 
-    /// A master that was held up for as long as others wait.
+    /// Whether this master has stalled for as long as its backups wait.
     fn is_late(&self, now_us: u64) -> bool {
         let patience_us = u64::from(self.settings.missed) * self.settings.interval_us;
         now_us > self.next_advert_us + patience_us
@@ -431,15 +436,16 @@ impl Machine {
         self.state = State::Backup(Some(other));
     }
 
-    /// Leaves the addresses to a master that was just heard. For those who change with us it is there until its next advert is late.
+    /// Defers to a master that was just heard. For the sync group, it counts as present until its
+    /// next advert is overdue.
     fn obey(&mut self, now_us: u64, master: Other) {
         self.back_up(now_us, Some(master), self.settings.missed);
         let intervals = u64::from(self.settings.missed.min(2));
-        // Those who change with us hear of it a few times each second only.
+        // The sync group is updated only a few times per second.
         self.obeys_until_us = now_us + (intervals * self.master_interval_us).max(500_000);
     }
 
-    /// With version 3 a backup waits as long as its master's interval says.
+    /// With version 3, a backup adopts the master's interval.
     fn learn(&mut self, interval_us: u64) {
         if self.settings.version == Version::V3 && interval_us > 0 {
             self.master_interval_us = interval_us;
@@ -454,11 +460,11 @@ impl Machine {
         (256 - u64::from(self.settings.priority)) * unit_us / 256
     }
 
-    /// Waits until so many adverts of the master are missing.
+    /// Enters the backup state and waits for `intervals` missed adverts.
     fn back_up(&mut self, now_us: u64, master: Option<Other>, intervals: u32) {
         let interval_us = self.master_interval_us;
         let silent_us = now_us + u64::from(intervals) * interval_us;
-        // Who waits for one advert only gives it most of its time.
+        // When waiting for a single advert, allow most of the interval before probing.
         let early_us = if intervals > 1 {
             interval_us * 3 / 4
         } else {
@@ -473,7 +479,7 @@ impl Machine {
         self.state = State::Backup(master);
     }
 
-    /// When the network is asked next, if it still is.
+    /// Returns the time of the next probe, if any remain.
     fn question_us(&self) -> Option<u64> {
         let Patience {
             down_us,
@@ -485,7 +491,8 @@ impl Machine {
         (!is_free && asked < QUESTIONS).then(|| ask_us + u64::from(asked) * pause_us)
     }
 
-    /// A master that is less than we are, and that we heard a moment ago, is no riddle: it gives in when it hears us.
+    /// Whether a lower-priority master was heard recently. It needs no probe, since it yields on
+    /// receiving our advert.
     fn hears_lower(&self, now_us: u64) -> bool {
         self.lower_us
             .is_some_and(|(_, last_us)| now_us < last_us + 2 * self.master_interval_us)
@@ -494,7 +501,7 @@ impl Machine {
     fn wait_on(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
         let asks = self.settings.ask && !self.patience.is_free && !self.hears_lower(now_us);
         if asks && self.patience.asked == 0 && now_us >= self.patience.down_us {
-            // We were held up. Whoever took over meanwhile gets the time to answer.
+            // This speaker stalled. Give a peer that took over meanwhile time to answer.
             let window_us = self.patience.down_us - self.patience.ask_us;
             self.patience.ask_us = now_us;
             self.patience.down_us = now_us + window_us;
@@ -512,7 +519,7 @@ impl Machine {
             return;
         }
         if self.others == Others::Wait {
-            // The network is asked anew by then.
+            // Probe again before the next timeout.
             self.back_up(now_us, None, 1);
         } else {
             self.take_over(now_us, effects);
@@ -524,7 +531,7 @@ impl Machine {
         if !asks || !matches!(self.state, State::Backup(_) | State::Contested(_)) {
             return;
         }
-        // Asked again after an interval.
+        // Probe again after one interval.
         self.back_up(now_us, None, 2);
         self.obeys_until_us = self.patience.down_us;
         self.state = State::Contested(mac);

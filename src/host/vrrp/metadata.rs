@@ -1,4 +1,4 @@
-//! What the agent says about itself.
+//! OCF metadata of the agent.
 
 use crate::ocf::{About, Parameter, parameter};
 
@@ -11,7 +11,8 @@ pub(super) const ABOUT: About = About {
     own: &["speak"],
 };
 
-/// First where and with whom: a change of these starts the speaker anew. The others are changed without a gap.
+/// Network identity comes first: changing those parameters restarts the speaker. The rest are
+/// reloaded without interruption.
 const PARAMETERS: &[Parameter] = &[
     parameter(
         "interface",
@@ -319,16 +320,16 @@ mod tests {
             .collect()
     }
 
-    /// What is described is read, and a default is what comes of silence.
+    /// Every documented parameter is parsed, and each documented default matches the actual one.
     #[test]
-    fn the_table_says_what_is_read() {
+    fn metadata_matches_parser() {
         let plain = param::read(&env(None)).unwrap();
         for Parameter { name, default, .. } in PARAMETERS {
             if let Some(default) = default {
                 let said = param::read(&env(Some((name, default)))).unwrap();
                 assert_eq!(said, plain, "default of {name}");
             }
-            // Any text is a name of an interface, a resource or a user, and a password.
+            // Any text is a valid interface, resource or user name, or password.
             if !["interface", "auth_pass", "together", "notify_user"].contains(name) {
                 let refusal = param::read(&env(Some((name, "nonsense")))).unwrap_err();
                 let prefix = format!("parameter {name}: 'nonsense' is ");

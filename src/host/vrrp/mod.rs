@@ -1,9 +1,13 @@
-//! The agent `ocf:systole:vrrp` takes part in the election of a virtual router, for clusters that live beside keepalived or routers.
-//! Enters: an OCF action and `OCF_RESKEY_*`; adverts of other speakers; answers to the question who has an address.
-//! Leaves: adverts, addresses that end by themselves, announcements, the node attributes `vrrp-NAME` and `#vrrp-NAME`, calls of programs
-//! that want to know.
-//! May touch: netlink, nftables, raw sockets, a socket of its own by which the agent and others of this kind talk to its speaker; it
-//! starts itself, tools of the cluster, and programs that its parameters name.
+//! The agent `ocf:systole:vrrp`, which takes part in a VRRP election alongside keepalived or
+//! routers. The long-running process that sends and receives adverts is called the *speaker*.
+//!
+//! Inputs: an OCF action and `OCF_RESKEY_*`; adverts of other speakers; replies to address probes.
+//!
+//! Outputs: adverts, leased addresses, announcements, the node attributes `vrrp-NAME` and
+//! `#vrrp-NAME`, notify script invocations.
+//!
+//! Side effects: netlink, nftables, raw sockets, a control socket for the agent and sync group
+//! members; spawns itself, cluster tools and the configured scripts.
 
 mod agent;
 
@@ -30,7 +34,7 @@ mod wire;
 
 use crate::ocf;
 
-/// Runs the agent if the program was called as it, and returns the exit status.
+/// Runs the agent and returns its exit status, if the binary was invoked as this agent.
 pub fn called_as(args: &[String]) -> Option<u8> {
     let rest = ocf::called_as("vrrp", args)?;
     Some(ocf::main(&metadata::ABOUT, rest, agent::run))

@@ -1,5 +1,6 @@
-//! Programs that hear where the speaker stands, in keepalived's words and on the machine where it happened. A thread of its own calls them,
-//! one after the other: keepalived runs them side by side, and quick changes may end there in the wrong order.
+//! Runs keepalived-style notify scripts on the node where a state change happened. A dedicated
+//! thread runs them sequentially; keepalived runs them concurrently, so rapid changes can finish
+//! out of order there.
 // spec keepalived §7.1
 
 use std::ffi::OsString;
@@ -18,25 +19,26 @@ use crate::process::names::ids;
 use crate::process::pipe::write_line;
 use crate::process::{How, Spec, run, signal_text};
 
-/// A program that takes longer is killed: others wait for it.
+/// Timeout of a script, so that it cannot block the queue.
 const LIMIT: Duration = Duration::from_secs(60);
-/// When the speaker ends, its programs have so long in all. Nobody waits for them.
+/// Total time allowed for pending scripts after the speaker stops. The agent does not wait for
+/// them.
 const AT_THE_END: Duration = Duration::from_secs(180);
 const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// What is told.
+/// Event to notify.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Said {
     Master,
     Backup,
     Fault,
-    /// The speaker ends, as its machine leaves the cluster.
+    /// The speaker stops because its node leaves the cluster.
     Stop,
-    /// A lower priority was heard as master.
+    /// The master received a lower-priority advert.
     Lower,
 }
 
-/// Whom to tell, and how.
+/// Notify scripts and their settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Notify {
     master: Vec<String>,
@@ -52,10 +54,10 @@ pub(super) struct Notify {
 }
 
 impl Notify {
-    /// Reads the parameters.
+    /// Parses the notify parameters.
     ///
     /// # Errors
-    /// Names the one that is wrong, and says how it is right.
+    /// Returns the invalid parameter and a hint.
     pub(super) fn read<'a>(
         text: impl Fn(&'static str) -> Option<&'a str>,
     ) -> Result<Self, (&'static str, String)> {
@@ -105,18 +107,18 @@ impl Notify {
         })
     }
 
-    /// Whether anybody wants to know.
+    /// Whether any notification is configured.
     pub(super) fn is_wanted(&self) -> bool {
         *self != Self::default()
     }
 
-    /// The programs for one word, in order.
+    /// Returns the command lines to run for a state, in order.
     fn calls(&self, word: &str, resource: &str, priority: u8) -> Vec<Vec<String>> {
         let own = match word {
             "MASTER" => &self.master,
             "BACKUP" => &self.backup,
             "FAULT" => &self.fault,
-            // Who has no program for it still has to let go of what the master began.
+            // Without a stop script, the backup script must undo what the master script did.
             "STOP" if self.stop.is_empty() => &self.backup,
             "STOP" => &self.stop,
             _ => &self.lower,
@@ -131,7 +133,7 @@ impl Notify {
         calls
     }
 
-    /// Kind, name and priority as programs read them; groups have none.
+    /// Returns the kind, name and priority passed to scripts. Groups have priority 0.
     fn named(&self, resource: &str, priority: u8) -> (String, String, String) {
         let (kind, name) = match &self.who {
             Some((kind, name)) => (kind.as_str(), name.as_str()),
@@ -144,26 +146,27 @@ impl Notify {
 
 const LOWER: &str = "MASTER_RX_LOWER_PRI";
 
-/// One thing to be told.
+/// A queued notification.
 struct Call {
     notify: Notify,
     said: Said,
     priority: u8,
 }
 
-/// The thread that calls.
+/// Handle to the notification thread.
 pub(super) struct Caller {
     calls: mpsc::UnboundedSender<Call>,
-    /// That a lower priority was heard waits to be told: adverts come faster than programs end.
+    /// Whether a lower-priority notification is queued. These are coalesced, since adverts arrive
+    /// faster than scripts finish.
     lower: Arc<AtomicBool>,
     thread: JoinHandle<()>,
 }
 
 impl Caller {
-    /// Starts it. What goes wrong is handed to `log`.
+    /// Starts the thread. Script failures are passed to `log`.
     ///
     /// # Errors
-    /// There is no thread.
+    /// Fails if the thread cannot be started.
     pub(super) fn start(env: &Env, log: fn(&Env, &str)) -> io::Result<Self> {
         let (calls, mut called) = mpsc::unbounded_channel::<Call>();
         let env = env.clone();
@@ -174,7 +177,7 @@ impl Caller {
         let waits = Arc::clone(&lower);
         let thread = std::thread::Builder::new().name("notify".into());
         let thread = thread.spawn(move || {
-            // Programs of the speaker before this one may still be at work.
+            // Scripts of the previous speaker may still be running.
             let _turn = turn(&env);
             runtime.block_on(async {
                 while let Some(call) = called.recv().await {
@@ -192,7 +195,7 @@ impl Caller {
         })
     }
 
-    /// Tells it after all that was told before.
+    /// Queues a notification after all earlier ones.
     pub(super) fn tell(&self, notify: &Notify, said: Said, priority: u8) {
         let waits = said == Said::Lower && self.lower.load(Ordering::Relaxed);
         if notify.is_wanted() && !waits {
@@ -205,12 +208,12 @@ impl Caller {
                 said,
                 priority,
             };
-            // The thread ends with us.
+            // The thread runs as long as this process.
             let _ = self.calls.send(call);
         }
     }
 
-    /// Waits until all is told, or the time for that is over.
+    /// Waits until all notifications are done or the timeout expires.
     pub(super) async fn finish(self) {
         let Self { calls, thread, .. } = self;
         drop(calls);
@@ -219,7 +222,7 @@ impl Caller {
     }
 }
 
-/// Waits until the last speaker of this resource has told all.
+/// Takes the resource's notify lock, waiting for the previous speaker's scripts to finish.
 fn turn(env: &Env) -> io::Result<std::fs::File> {
     let path = super::control::path(env).with_extension("notify");
     let dir = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
@@ -287,7 +290,7 @@ async fn call_program(words: &[String], user: Option<&str>) -> Result<(), String
     }
 }
 
-/// Whether this node leaves the cluster, by the attribute that says so.
+/// Whether this node is leaving the cluster, according to its `shutdown` attribute.
 pub(super) async fn leaves(env: &Env) -> bool {
     let path = env.get("PATH").map_or(PATH, String::as_str);
     let mut places = path
@@ -314,7 +317,7 @@ pub(super) async fn leaves(env: &Env) -> bool {
     ended.how == How::Exited(0) && !["", "0"].contains(&since.trim())
 }
 
-/// Words at blanks; quotes keep blanks. No shell reads it.
+/// Splits at whitespace outside quotes. No shell is involved.
 fn words(text: &str) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut open: Option<String> = None;
@@ -355,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_hear_keepalived_s_words() {
+    fn scripts_get_keepalived_arguments() {
         let all = notify(&[
             ("notify_master", "/bin/n 'a b' master"),
             ("notify_backup", "/bin/n backup"),
@@ -377,7 +380,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_program_for_adverts_keeps_nobody_else_waiting() {
+    async fn lower_priority_notifications_are_coalesced() {
         let dir = tempfile::tempdir().unwrap();
         let heard = dir.path().join("heard");
         let line = |word: &str, then: &str| {

@@ -1,10 +1,12 @@
-//! The only message of VRRP, the advert: bytes in, bytes out. It has grown three ways to be signed and four to be summed, and a
-//! speaker that is off by one of them is dropped by its partner, which then becomes a second master.
+//! Encoding and decoding of VRRP adverts. There are three authentication types and four checksum
+//! variants; a peer drops adverts that use the wrong one and becomes a second master.
 //!
 //! ```text
 //! IPv4 header | authentication header, where AH is used | message | password, with version 2 and IPv4
 //! ```
-//! Lengths, checksums and signatures are looked at here; whether an advert concerns us is decided in `hear`.
+//!
+//! This module checks lengths, checksums and signatures; `hear` decides whether an advert is
+//! accepted.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -15,29 +17,29 @@ use md5::Md5;
 pub const VRRP: u8 = 112;
 /// IP protocol number of the authentication header.
 pub const AH: u8 = 51;
-/// Where speakers meet, with IPv4.
+/// VRRP multicast group for IPv4.
 pub const GROUP_V4: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 18);
-/// Where speakers meet, with IPv6.
+/// VRRP multicast group for IPv6.
 pub const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0x12);
 
 const HEADER: usize = 8;
 const PASSWORD: usize = 8;
 const AH_HEADER: usize = 24;
 const DIGEST: usize = 12;
-/// Network control: routers send such packets first.
+/// Traffic class "network control", which routers prioritize.
 pub const TRAFFIC_CLASS: u8 = 0xc0;
 
-/// Which VRRP is spoken.
+/// VRRP protocol version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Version {
-    /// RFC 3768, and what keepalived makes of it with IPv6.
+    /// RFC 3768, and keepalived's extension of it to IPv6.
     V2,
     /// RFC 5798 and RFC 9568.
     V3,
 }
 
 impl Version {
-    /// Its number.
+    /// Returns the version number.
     pub fn number(self) -> u8 {
         match self {
             Self::V2 => 2,
@@ -46,19 +48,19 @@ impl Version {
     }
 }
 
-/// How a message says that its sender belongs to us.
+/// Authentication of an advert.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Auth {
-    /// Not at all.
+    /// No authentication.
     None,
-    /// A password that everybody can read.
+    /// Plain-text password.
     Pass([u8; PASSWORD]),
-    /// The header in front of the message does.
+    /// IPsec authentication header.
     Ah,
 }
 
 impl Auth {
-    /// A password in the length that fits the message.
+    /// Pads or truncates a password to the field length.
     pub fn pass(password: &str) -> Self {
         let mut padded = [0; PASSWORD];
         for (to, from) in padded.iter_mut().zip(password.bytes()) {
@@ -76,44 +78,45 @@ impl Auth {
     }
 }
 
-/// What is summed with version 3 and IPv4; all other messages have one form. // spec keepalived §2.4
+/// Checksum variant for version 3 with IPv4. All other messages have only one. // spec keepalived
+/// §2.4
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Checksum {
-    /// Addresses and message: keepalived.
+    /// Pseudo-header and message: keepalived.
     Pseudo,
     /// The message alone: RFC 9568, and most routers.
     Plain,
-    /// As `Pseudo`, but for the group, whoever it is sent to: keepalived up to 1.3.6.
+    /// Like `Pseudo`, but always with the multicast group as destination: keepalived up to 1.3.6.
     Group,
 }
 
-/// What a master says.
+/// A VRRP advertisement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advert {
-    /// Which VRRP.
+    /// VRRP version.
     pub version: Version,
-    /// The virtual router.
+    /// Virtual router ID.
     pub vrid: u8,
-    /// 0 is a farewell.
+    /// Sender's priority; 0 means that it is resigning.
     pub priority: u8,
-    /// The pause between adverts: whole seconds with version 2, else centiseconds.
+    /// Advert interval. Encoded in whole seconds with version 2, otherwise in centiseconds.
     pub interval_ms: u32,
-    /// What the virtual router has.
+    /// Virtual addresses.
     pub addresses: Vec<IpAddr>,
-    /// Who says so.
+    /// Authentication.
     pub auth: Auth,
 }
 
-/// An advert as it came over the network.
+/// A received advert with its IP metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Datagram<'a> {
-    /// Who sent it.
+    /// Source address.
     pub from: IpAddr,
-    /// The group, or one of our addresses.
+    /// Destination: the multicast group or a local address.
     pub to: IpAddr,
-    /// Time to live, or hop limit. 255 says that no router was between.
+    /// TTL or hop limit. 255 shows that the packet was not routed.
     pub ttl: u8,
-    /// The signature in front of it.
+    /// Authentication header, if present.
     pub seal: Option<Seal<'a>>,
     message: &'a [u8],
 }
@@ -121,31 +124,31 @@ pub struct Datagram<'a> {
 /// An authentication header.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seal<'a> {
-    /// Grows with each packet, so that nobody can send an old one again.
+    /// Sequence number, for replay protection.
     pub sequence: u32,
     packet: &'a [u8],
     header_len: usize,
 }
 
-/// Bytes that are no advert.
+/// Error for a malformed advert.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
-    /// Less than a header, or less than it announces.
+    /// Shorter than a header or than its declared length.
     #[error("it has {0} bytes, which is too short")]
     Short(usize),
-    /// Something else than versions 2 and 3, or another message.
+    /// Unsupported version or message type.
     #[error("it is of version {0} and type {1}; versions 2 and 3 and type 1 are known")]
     Unknown(u8, u8),
-    /// The sum is wrong in each form.
+    /// The checksum matches no variant.
     #[error("its checksum is wrong")]
     Checksum,
 }
 
 impl<'a> Datagram<'a> {
-    /// Takes a packet of IPv4 apart, from its IP header on.
+    /// Parses an IPv4 packet, starting at its IP header.
     ///
     /// # Errors
-    /// Says what is missing.
+    /// Fails if the packet is truncated.
     pub fn v4(packet: &'a [u8]) -> Result<Self, Unreadable> {
         let short = || Unreadable::Short(packet.len());
         let header_len = usize::from(packet.first().ok_or_else(short)? & 0xf) * 4;
@@ -177,7 +180,7 @@ impl<'a> Datagram<'a> {
         })
     }
 
-    /// What a socket of IPv6 gives: the message, and the rest from beside it.
+    /// Builds a datagram from an IPv6 message and its ancillary data.
     pub fn v6(from: Ipv6Addr, to: Ipv6Addr, hop_limit: u8, message: &'a [u8]) -> Self {
         Self {
             from: from.into(),
@@ -188,15 +191,15 @@ impl<'a> Datagram<'a> {
         }
     }
 
-    /// The virtual router that is meant, before anything else is known of the message.
+    /// Returns the virtual router ID, without validating the message.
     pub fn vrid(&self) -> Option<u8> {
         self.message.get(1).copied()
     }
 
-    /// Reads the message, and says in which form it was summed.
+    /// Parses the advert and returns it with its checksum variant.
     ///
     /// # Errors
-    /// Says what is wrong with it.
+    /// Fails if the message is malformed.
     pub fn advert(&self) -> Result<(Advert, Checksum), Unreadable> {
         let message = self.message;
         if message.len() < HEADER {
@@ -212,7 +215,7 @@ impl<'a> Datagram<'a> {
         let size = if is_v4 { 4 } else { 16 };
         let end = HEADER + usize::from(message[3]) * size;
         let expected = end + if has_password { PASSWORD } else { 0 };
-        // What comes after the message belongs to it only if it is summed, and nobody sends that.
+        // Ignore trailing bytes: they would only count if checksummed, which no sender does.
         let message = message
             .get(..expected)
             .ok_or(Unreadable::Short(message.len()))?;
@@ -250,7 +253,7 @@ impl<'a> Datagram<'a> {
 }
 
 impl Seal<'_> {
-    /// Whether somebody made it who knows the password.
+    /// Whether the signature is valid for this password.
     pub fn is_by(&self, password: &str) -> bool {
         let at = self.header_len + AH_HEADER - DIGEST;
         digest(self.packet, self.header_len, password) == self.packet[at..at + DIGEST]
@@ -258,7 +261,7 @@ impl Seal<'_> {
 }
 
 impl Advert {
-    /// The message, without what is around it.
+    /// Encodes the VRRP message, without IP headers.
     pub fn message(&self, from: IpAddr, to: IpAddr, form: Checksum) -> Vec<u8> {
         let mut bytes = vec![
             self.version.number() << 4 | 1,
@@ -293,23 +296,23 @@ impl Advert {
     }
 }
 
-/// What the IPv4 header around a message says.
+/// IPv4 header fields for an outgoing advert.
 #[derive(Debug, Clone, Copy)]
 pub struct Envelope<'a> {
-    /// Who sends it.
+    /// Source address.
     pub from: Ipv4Addr,
-    /// The group, or a peer.
+    /// Destination: the multicast group or a peer.
     pub to: Ipv4Addr,
     /// Time to live.
     pub ttl: u8,
-    /// Number of the packet; also that of the signature.
+    /// Packet ID, also used as the AH sequence number.
     pub number: u32,
-    /// Signs the packet, with AH.
+    /// Password for signing with AH.
     pub ah_password: Option<&'a str>,
 }
 
 impl Envelope<'_> {
-    /// The whole packet of IPv4.
+    /// Builds the complete IPv4 packet.
     pub fn around(&self, message: &[u8]) -> Vec<u8> {
         let ah_len = if self.ah_password.is_some() {
             AH_HEADER
@@ -342,8 +345,8 @@ impl Envelope<'_> {
     }
 }
 
-/// HMAC-MD5-96 over a packet whose fields that change on the way are 0. // spec keepalived §2.5
-// Quirk: RFC 4302 has the TTL as 0, too; keepalived does not.
+/// HMAC-MD5-96 over the packet with its mutable fields zeroed. // spec keepalived §2.5
+// Quirk: RFC 4302 also zeroes the TTL; keepalived does not.
 fn digest(packet: &[u8], header_len: usize, password: &str) -> [u8; DIGEST] {
     let mut clean = packet.to_vec();
     clean[1] = 0;
@@ -358,7 +361,7 @@ fn digest(packet: &[u8], header_len: usize, password: &str) -> [u8; DIGEST] {
     digest
 }
 
-/// 0 over a message that has the right sum; over one that has none yet, the sum.
+/// Computes the checksum. The result is 0 for a message that already contains the correct one.
 fn sum(version: Version, form: Checksum, from: IpAddr, to: IpAddr, message: &[u8]) -> u16 {
     let addresses = match (version, form, from, to) {
         (Version::V2, _, IpAddr::V4(_), _) | (_, Checksum::Plain, IpAddr::V4(_), _) => {

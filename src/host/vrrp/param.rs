@@ -1,4 +1,4 @@
-//! What the configuration says: `OCF_RESKEY_*` read once into types. Each refusal names the parameter and its cure.
+//! Parses `OCF_RESKEY_*` into types. Each error names the parameter and gives a hint.
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -14,39 +14,39 @@ fn config(parameter: &str, reason: impl std::fmt::Display) -> Refusal {
     Refusal::config(reason)
 }
 
-/// An address that the master has.
+/// A virtual address held by the master.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Address {
     pub(super) ip: IpAddr,
     pub(super) prefix: u8,
-    /// Another interface than that of the speaker.
+    /// Interface, if different from the speaker's.
     pub(super) dev: Option<String>,
     pub(super) label: Option<String>,
 }
 
-/// How addresses are made known.
+/// Announcement settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Announcing {
     pub(super) count: u32,
     pub(super) interval_ms: u64,
-    /// A second burst so long after the first; 0 = none.
+    /// Delay from the first burst to the second; 0 disables it.
     pub(super) again_ms: u64,
-    /// One announcement this often for as long as we are master; 0 = none.
+    /// Interval of periodic announcements while master; 0 disables them.
     pub(super) refresh_ms: u64,
 }
 
-/// All that the agent was told.
+/// Parsed parameters of the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Param {
     pub(super) interface: String,
     pub(super) vrid: u8,
     pub(super) is_v4: bool,
-    /// Addresses have a MAC of the virtual router, on an interface of their own.
+    /// Whether the addresses use the virtual router's MAC, on a separate interface.
     pub(super) vmac: bool,
     pub(super) version: Version,
-    /// Those in the adverts.
+    /// Addresses listed in adverts.
     pub(super) addresses: Vec<Address>,
-    /// Those that are not, and are set with them.
+    /// Addresses that move with them but are not advertised.
     pub(super) excluded: Vec<Address>,
     pub(super) source: Option<IpAddr>,
     pub(super) group: IpAddr,
@@ -55,7 +55,7 @@ pub(super) struct Param {
     pub(super) ttl_accepted: (u8, u8),
     pub(super) auth: Auth,
     pub(super) ah_password: Option<String>,
-    /// None is the form that the others use.
+    /// Checksum variant; `None` follows the peers.
     pub(super) checksum: Option<Checksum>,
     pub(super) trusts_master: bool,
     pub(super) priority: u8,
@@ -67,15 +67,15 @@ pub(super) struct Param {
     pub(super) answer_lower: bool,
     pub(super) last_word: bool,
     pub(super) startup_delay_ms: u32,
-    /// Whoever is no owner may keep what is for the addresses themselves out.
+    /// Accept mode. If false, a non-owner drops packets sent to the addresses.
     pub(super) accept: bool,
-    /// Resources whose speakers change with this one.
+    /// Other resources in the sync group.
     pub(super) together: Vec<String>,
     pub(super) announcing: Announcing,
     pub(super) notify: Notify,
 }
 
-/// Reads the parameters.
+/// Parses the parameters.
 pub(super) fn read(env: &Env) -> Result<Param, Refusal> {
     let given = Given(env);
     let interface = given.text("interface").ok_or_else(|| {
@@ -137,7 +137,7 @@ pub(super) fn read(env: &Env) -> Result<Param, Refusal> {
         } else {
             GROUP_V6.into()
         }),
-        // keepalived's IPv6 unicast has the kernel's default.
+        // For IPv6 unicast, keepalived uses the kernel's default.
         ttl: given.number(
             "ttl",
             if is_v4 || peers.is_empty() { 255 } else { 64 },
@@ -186,7 +186,8 @@ pub(super) fn read(env: &Env) -> Result<Param, Refusal> {
     })
 }
 
-/// The addresses alone, as far as they can be read: enough to take them away. What could never have been started needs no stopping.
+/// Parses only the addresses, for removal. Errors are ignored, since such a resource cannot have
+/// started.
 pub(super) fn leftovers(env: &Env) -> Vec<Address> {
     let given = Given(env);
     ["addresses", "excluded"]
@@ -196,18 +197,18 @@ pub(super) fn leftovers(env: &Env) -> Vec<Address> {
         .collect()
 }
 
-/// Whether packets for the addresses may have been kept out.
+/// Whether rules for `accept=false` may have been installed.
 pub(super) fn refuses(env: &Env) -> bool {
     Given(env).truth("accept", true) == Ok(false)
 }
 
 impl Param {
-    /// What the master has, in adverts or not.
+    /// Returns all addresses, advertised or excluded.
     pub(super) fn all(&self) -> impl Iterator<Item = &Address> {
         self.addresses.iter().chain(&self.excluded)
     }
 
-    /// What the election needs, with the address that adverts come from.
+    /// Returns the election settings for this source address.
     pub(super) fn settings(&self, source: IpAddr) -> Settings {
         Settings {
             priority: self.priority,
@@ -224,12 +225,12 @@ impl Param {
         }
     }
 
-    /// Whether packets for the addresses are kept out. An owner takes them always.
+    /// Whether packets for the addresses are dropped. An owner always accepts them.
     pub(super) fn is_closed(&self) -> bool {
         !self.accept && self.priority != u8::MAX
     }
 
-    /// What adverts of the others have to look like.
+    /// Returns the expected properties of peers' adverts.
     pub(super) fn expected(&self) -> Expected {
         Expected {
             version: self.version,
@@ -249,7 +250,7 @@ fn together(given: &Given<'_>) -> Result<Vec<String>, Refusal> {
     let own = given.0.get("OCF_RESOURCE_INSTANCE");
     let words = given.text("together").unwrap_or_default();
     let words = words.split([',', ' ']).filter(|word| !word.is_empty());
-    // Members may all have the same list.
+    // Skip this resource, so that all members can use the same list.
     let others = words.filter(|word| own.is_none_or(|own| own != word));
     let others: Vec<String> = others.map(str::to_owned).collect();
     match others.iter().find(|name| name.contains(['/', '='])) {
@@ -301,7 +302,7 @@ fn interval_ms(given: &Given<'_>, version: Version) -> Result<u32, Refusal> {
         .parsed("advert_int", "a number of seconds")?
         .unwrap_or(1.0);
     let seconds = match version {
-        // keepalived rounds, too.
+        // keepalived also rounds up.
         Version::V2 => seconds.ceil(),
         Version::V3 => seconds,
     };
@@ -317,7 +318,7 @@ fn interval_ms(given: &Given<'_>, version: Version) -> Result<u32, Refusal> {
     Ok((seconds * 100.0).round() as u32 * 10)
 }
 
-/// Addresses in the words of `ip address`, with commas between them.
+/// Parses comma-separated addresses in `ip address` syntax.
 fn addresses(parameter: &str, text: &str) -> Result<Vec<Address>, Refusal> {
     text.split(',')
         .map(str::trim)
@@ -427,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn usual_parameters() {
+    fn parses_common_parameters() {
         let param = read(&env(
             "interface=eth0; vrid=51; auth_pass=1234; priority=150; \
              addresses=192.0.2.100/24, 192.0.2.101 dev eth1 label eth1:a; excluded=2001:db8::9/64",
@@ -450,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_name_parameter_and_cure() {
+    fn errors_give_parameter_and_hint() {
         for (text, reason) in [
             (
                 "vrid=1",

@@ -1,5 +1,5 @@
-//! "Who has 192.0.2.100?", asked without claiming anything: an ARP probe (RFC 5227) or a neighbour solicitation. Whoever answers has the
-//! address, whatever its adverts do.
+//! Probes for an address without claiming it, with an ARP probe (RFC 5227) or a neighbour
+//! solicitation. A host that answers holds the address, regardless of its adverts.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV6};
@@ -19,12 +19,12 @@ const ARP: u16 = 0x0806;
 const SOLICITATION: u8 = 135;
 const ADVERTISEMENT: u8 = 136;
 
-/// Asks on one interface, and hears the answers. Both sockets get nothing but ARP and ICMPv6.
+/// Probe sockets of one interface. They receive only ARP and ICMPv6.
 pub(super) struct Probe {
     mac: Mac,
     index: u32,
     arp: AsyncFd<OwnedFd>,
-    /// None where the interface has no IPv6.
+    /// `None` if the interface has no IPv6.
     icmp: Option<AsyncFd<Socket>>,
 }
 
@@ -32,7 +32,7 @@ impl Probe {
     /// Opens the interface.
     ///
     /// # Errors
-    /// Fails where it is no Ethernet, or where that is not permitted.
+    /// Fails if it is not Ethernet or permission is denied.
     pub(super) fn open(link: &SeenLink) -> io::Result<Self> {
         let mac = Mac::try_from(link.mac.as_slice()).map_err(|_| {
             let name = &link.name;
@@ -46,12 +46,12 @@ impl Probe {
         })
     }
 
-    /// Asks everybody. An answer to an older question does not count any more.
+    /// Sends a probe for each address, after discarding replies to earlier probes.
     pub(super) fn ask(&self, ips: impl Iterator<Item = IpAddr>) {
         while self.read_arp().is_ok() {}
         while self.icmp.as_ref().is_some_and(|s| read_icmp(s).is_ok()) {}
         for ip in ips {
-            // A question that does not leave is one that is lost; it is asked again.
+            // A send error is treated as a lost probe, which is repeated.
             match (ip, &self.icmp) {
                 (IpAddr::V4(ip), _) => {
                     let question = question_v4(self.mac, ip);
@@ -67,7 +67,7 @@ impl Probe {
         }
     }
 
-    /// Waits for somebody else who says that it has an address.
+    /// Waits until another host claims an address.
     pub(super) async fn answer(&self) -> io::Result<(Mac, IpAddr)> {
         loop {
             let found = tokio::select! {
@@ -123,7 +123,7 @@ fn read_icmp(socket: &AsyncFd<Socket>) -> io::Result<Option<(Mac, IpAddr)>> {
     Ok(answer_v6(&buffer[..len.min(buffer.len())]))
 }
 
-/// A packet socket that gets ARP alone. Until it is bound it gets nothing.
+/// Opens a packet socket for ARP only. It receives nothing until it is bound.
 fn arp_socket(link: &SeenLink) -> io::Result<OwnedFd> {
     let socket = socket(
         AddressFamily::Packet,
@@ -145,7 +145,7 @@ fn arp_socket(link: &SeenLink) -> io::Result<OwnedFd> {
         promiscuous: false,
         ..Config::default()
     };
-    // Only to have it bound; we read and write ourselves.
+    // The channel is only used to bind the socket; I/O is done directly.
     drop(datalink::channel(&interface, config)?);
     Ok(socket)
 }
@@ -154,7 +154,7 @@ fn icmp_socket(link: &SeenLink) -> io::Result<Socket> {
     let socket = Socket::new(Domain::IPV6, Type::RAW, Some(Protocol::ICMPV6))?;
     socket.set_nonblocking(true)?;
     socket.bind_device(Some(link.name.as_bytes()))?;
-    // Whoever gets a question with less believes that it came through a router.
+    // Receivers treat a lower hop limit as a routed packet.
     socket.set_multicast_hops_v6(255)?;
     socket.set_multicast_loop_v6(false)?;
     Ok(socket)
@@ -173,7 +173,7 @@ fn question_v4(mac: Mac, ip: Ipv4Addr) -> Vec<u8> {
     frame
 }
 
-/// Who speaks for an address in an ARP frame: in answers, and in what a master announces.
+/// Returns the MAC and address claimed by an ARP frame: a reply or a master's announcement.
 fn answer_v4(frame: &[u8]) -> Option<(Mac, IpAddr)> {
     if frame.get(12..20)? != [0x08, 0x06, 0, 1, 0x08, 0, 6, 4] {
         return None;
@@ -183,13 +183,13 @@ fn answer_v4(frame: &[u8]) -> Option<(Mac, IpAddr)> {
     (!ip.is_unspecified()).then_some((mac, ip.into()))
 }
 
-/// The group in which whoever has the address is (RFC 4291, 2.7.1).
+/// Returns the solicited-node multicast group of the address (RFC 4291, 2.7.1).
 fn group_of(ip: Ipv6Addr) -> Ipv6Addr {
     let [.., a, b] = ip.segments();
     Ipv6Addr::new(0xff02, 0, 0, 0, 0, 1, 0xff00 | (a & 0xff), b)
 }
 
-/// Without its checksum, which the kernel fills in.
+/// Builds a solicitation without the checksum, which the kernel fills in.
 fn question_v6(mac: Mac, ip: Ipv6Addr) -> Vec<u8> {
     let mut message = vec![SOLICITATION, 0, 0, 0, 0, 0, 0, 0];
     message.extend(ip.octets());
@@ -203,7 +203,7 @@ fn answer_v6(message: &[u8]) -> Option<(Mac, IpAddr)> {
         return None;
     }
     let ip = Ipv6Addr::from(<[u8; 16]>::try_from(message.get(8..24)?).ok()?);
-    // Answers to a unicast question may leave the MAC out; ours goes to a group.
+    // Only replies to a unicast solicitation may omit the MAC; ours is multicast.
     let mac = match message.get(24..26)? {
         [2, 1] => Mac::try_from(message.get(26..32)?).ok()?,
         _ => return None,
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_told_from_questions() {
+    fn replies_are_distinguished_from_probes() {
         let mac = [2, 0, 0, 0, 0, 9];
         let ip = Ipv4Addr::new(192, 0, 2, 100);
         let question = question_v4(mac, ip);

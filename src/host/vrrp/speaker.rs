@@ -1,5 +1,5 @@
-//! The speaker: a process of its own that outlives `start` and a restart of the daemon. One loop hands what happens to the machine, and
-//! carries out what it wants.
+//! The VRRP speaker: a separate process that outlives `start` and daemon restarts. One loop feeds
+//! events to the election state machine and applies its effects.
 
 use std::io;
 use std::os::unix::net::UnixDatagram;
@@ -27,14 +27,14 @@ use crate::clock::{boot_us, wall_s};
 use crate::net::{SeenLink, garp};
 use crate::ocf::{Env, Refusal};
 
-/// In a fault the interface is looked at so often, besides at each word of the kernel.
+/// Interval for rechecking the interface during a fault, in addition to netlink notifications.
 const LOOK_US: u64 = 500_000;
-/// Answers to a question count for so long.
+/// How long replies to a probe are accepted.
 const ANSWERS_US: u64 = 2_000_000;
-/// The same refusal is told once in this time.
+/// Minimum interval between log messages about dropped adverts.
 const TELL_US: u64 = 60_000_000;
 
-/// What wakes the loop.
+/// Reason that the loop woke up.
 enum Woken {
     Packets,
     Claimed(garp::Mac, std::net::IpAddr),
@@ -45,14 +45,14 @@ enum Woken {
     Time,
 }
 
-/// Runs until somebody stops it.
+/// Runs the speaker until it is stopped.
 ///
 /// # Errors
-/// It can't begin: no socket for the agent, or no way to the kernel.
+/// Fails if the control socket or netlink cannot be opened.
 pub(super) async fn run(env: &Env, param: Param) -> io::Result<()> {
     let attribute = attribute::keep(env)?;
     let caller = Caller::start(env, log)?;
-    // After these threads have begun: their tools need no priority.
+    // Raise the priority only now, so that the helper threads and their tools do not inherit it.
     if let Err(error) = crate::process::favour_this_thread() {
         log(env, &format!("runs without realtime priority: {error}"));
     }
@@ -67,7 +67,7 @@ pub(super) async fn run(env: &Env, param: Param) -> io::Result<()> {
         closed.map_err(io::Error::other)?;
     }
     speaker.look().await;
-    // Whoever can ask finds a speaker that has looked around.
+    // Listen only after the first interface check, so that clients get a meaningful state.
     let mut asked = control::listen(env)?;
     let (answers, mut told) = mpsc::channel(16);
     let stand = speaker.stand.subscribe();
@@ -76,7 +76,7 @@ pub(super) async fn run(env: &Env, param: Param) -> io::Result<()> {
     while *speaker.machine.state() != State::Ended {
         let woken = tokio::select! {
             biased;
-            // A late advert counts before the time that ran out meanwhile.
+            // Process a late advert before a timer that expired meanwhile.
             () = speaker.packets() => Woken::Packets,
             (mac, ip) = speaker.claims() => Woken::Claimed(mac, ip),
             Some((request, answer)) = asked.recv() => Woken::Asked(request, answer),
@@ -101,9 +101,9 @@ struct Speaker {
     machine: Machine,
     ear: Ear,
     holder: Holder,
-    /// Open while the interface can carry us.
+    /// Sockets of the interface, while it is usable.
     place: Option<Place>,
-    /// In which form adverts are summed.
+    /// Checksum variant for outgoing adverts.
     form: Checksum,
     renew_us: Option<u64>,
     bursts: Bursts,
@@ -115,23 +115,23 @@ struct Speaker {
     attribute: watch::Sender<Story>,
     teller: Teller,
     caller: Caller,
-    /// It ends, and another speaker of the cluster goes on at once.
+    /// Whether it is handing over to another speaker of the cluster.
     is_moving: bool,
-    /// It ended as one, which is no news to its programs.
+    /// Whether it was a backup when it stopped, so that no backup notification is due.
     was_backup: bool,
     together: Together,
-    /// Why we can't take part, whatever those do who change with us.
+    /// Local fault, independent of the sync group.
     fault: Option<String>,
-    /// Who they are, and what they are told.
+    /// Members of the sync group, and the state sent to them.
     stand: watch::Sender<(Vec<String>, Stand)>,
 }
 
-/// Everything that hangs on the interface.
+/// Sockets and state tied to the interface.
 struct Place {
     link: SeenLink,
     wire: Wire,
     probe: Option<Probe>,
-    /// All addresses of the master, with the numbers of their interfaces.
+    /// All virtual addresses with their interface indexes.
     homes: Vec<(u32, Address)>,
     links: Vec<SeenLink>,
 }
@@ -180,7 +180,7 @@ impl Speaker {
             return std::future::pending().await;
         };
         if place.wire.readable().await.is_err() {
-            // The interface went away; the kernel says so, too.
+            // The interface disappeared; netlink reports that separately.
             std::future::pending::<()>().await;
         }
     }
@@ -205,7 +205,8 @@ impl Speaker {
         .into_iter()
         .flatten()
         .min()
-        // Nothing to do is never for long: somebody may take the interface away without a word.
+        // Wake up periodically even when idle, in case the interface disappears without a
+        // notification.
         .unwrap_or_else(|| boot_us() + 10 * LOOK_US)
     }
 
@@ -221,7 +222,7 @@ impl Speaker {
             Woken::Terminated => self.step(Event::Stopped).await,
             Woken::Asked(request, answer) => {
                 let said = self.obey(request).await;
-                // Who does not wait for the answer needs none.
+                // The client may have disconnected.
                 let _ = answer.send(said);
             }
             Woken::Told(name, stand) => self.heard_of(&name, stand).await,
@@ -229,7 +230,7 @@ impl Speaker {
         }
     }
 
-    /// Another speaker that changes with us stands there, or is gone.
+    /// Handles a state update from a sync group member; `None` if it is unreachable.
     async fn heard_of(&mut self, name: &str, stand: Option<Stand>) {
         self.together.hear(boot_us(), name, stand);
         if self.together.fault().is_some() != matches!(self.machine.state(), State::Fault(_)) {
@@ -238,7 +239,7 @@ impl Speaker {
         self.follow().await;
     }
 
-    /// Does what follows from where the others stand.
+    /// Passes the sync group's state to the election.
     async fn follow(&mut self) {
         let others = self.together.others(boot_us());
         let is_behind = others == Others::Lead && *self.machine.state() != State::Master;
@@ -257,7 +258,7 @@ impl Speaker {
         }
     }
 
-    /// Tells those who change with us, at once if it matters to them.
+    /// Updates the state for the sync group, sending it immediately if the change is significant.
     fn say_where(&self) {
         let now = (self.param.together.clone(), self.stand());
         let is_new = |(names, before): &(Vec<String>, Stand)| {
@@ -273,7 +274,7 @@ impl Speaker {
         });
     }
 
-    /// The end: what others need not find any more goes, and whoever wants to know hears of it.
+    /// Cleans up on exit and runs the final notifications.
     async fn leave(self, asked: mpsc::Receiver<control::Asked>) {
         self.stand.send_replace((Vec::new(), Stand::default()));
         if self.param.vmac
@@ -291,7 +292,8 @@ impl Speaker {
             ));
         }
         self.log("ended");
-        // Who waits for the end of this one goes on when that is dropped. In a move clients wait, too.
+        // Dropping the receiver releases the waiting agent. In a move, clients wait too, so drop it
+        // early.
         let asked = Some(asked).filter(|_| !self.is_moving);
         if self.param.notify.is_wanted() && notify::leaves(&self.env).await {
             self.tell(Said::Stop);
@@ -301,14 +303,14 @@ impl Speaker {
         let Self {
             attribute, caller, ..
         } = self;
-        // Whoever stopped us removes it, and it must not come back.
+        // Stop publishing: the agent removes the attribute, and it must not be set again.
         drop(attribute);
         drop(asked);
         caller.finish().await;
     }
 
     async fn on_time(&mut self) {
-        // What arrived while we were held up counts before the time that ran out.
+        // Process adverts that arrived during a stall before expired timers.
         self.read().await;
         self.follow().await;
         let now_us = boot_us();
@@ -373,7 +375,7 @@ impl Speaker {
 
     async fn reload(&mut self, env: Env) -> Result<(), Refusal> {
         let param = param::read(&env)?;
-        // As at a start: what is on the machine already is somebody else's.
+        // As on start, an address that is already on this host belongs to something else.
         if let Ok(seen) = self.holder.seen().await {
             let is_new = |ip: std::net::IpAddr| {
                 param.all().any(|a| a.ip == ip) && !self.param.all().any(|a| a.ip == ip)
@@ -387,7 +389,7 @@ impl Speaker {
                 return Err(Refusal::new(crate::terms::OcfExit::ERROR, reason));
             }
         }
-        // Nobody is master while `nft` runs, so it does only where rules change.
+        // Running `nft` stalls the election, so do it only if the rules change.
         if param.is_closed() != self.param.is_closed()
             || (param.is_closed() && !param.all().eq(self.param.all()))
         {
@@ -404,7 +406,7 @@ impl Speaker {
         self.together.name(&self.param.together);
         self.ear.forget();
         self.teller.forget();
-        // Sockets are opened anew: peers may be others now.
+        // Reopen the sockets, since the peers may have changed.
         self.place = None;
         self.look().await;
         let has = self.held();
@@ -418,7 +420,7 @@ impl Speaker {
         Ok(())
     }
 
-    /// What is set now, with the numbers of the interfaces.
+    /// Returns the addresses currently held, with their interface indexes.
     fn held(&self) -> Vec<(u32, Address)> {
         let place = self.place.as_ref();
         place
@@ -427,7 +429,7 @@ impl Speaker {
             .unwrap_or_default()
     }
 
-    /// Looks whether the interface can carry us, and opens it.
+    /// Checks whether the interface is usable, and opens it.
     async fn look(&mut self) {
         self.look_us = None;
         let settled = self.settle().await;
@@ -455,13 +457,14 @@ impl Speaker {
     async fn settle(&mut self) -> Result<(), String> {
         let name = &self.param.interface;
         let seen = match self.holder.seen().await {
-            // While links come and go, an answer may lack one: it is gone when two say so.
+            // A dump may miss an entry while links change, so two dumps must confirm that it is
+            // gone.
             Ok(seen) if seen.find(name).is_none() => self.holder.seen().await,
             seen => seen,
         };
         let seen = match seen {
             Ok(seen) => seen,
-            // What the kernel does not say now it says the next time.
+            // Tolerate a failed query; the next check retries it.
             Err(_) if self.place.is_some() => return Ok(()),
             Err(error) => return Err(error.to_string()),
         };
@@ -482,7 +485,7 @@ impl Speaker {
         }
         let source = wire::source(&self.param, link, &seen.addresses);
         let is_open = self.place.as_ref().is_some_and(|place| {
-            // Another machine may have the address by now that adverts came from.
+            // The source address may have moved to another host.
             let from = place.wire.from();
             let stays = self.param.source == Some(from)
                 || source.is_none()
@@ -539,7 +542,7 @@ impl Speaker {
             let Some(datagram) = place.wire.next() else {
                 return;
             };
-            // Some switches return what we sent.
+            // Some switches reflect our own adverts.
             if datagram.from == self.machine.settings().source {
                 continue;
             }
@@ -588,7 +591,7 @@ impl Speaker {
         }
     }
 
-    /// One event, and all that comes of it.
+    /// Handles one event and applies all resulting effects.
     async fn step(&mut self, event: Event) {
         let mut next = Some(event);
         let mut is_broken = false;
@@ -615,7 +618,7 @@ impl Speaker {
                     (before, State::Ended) => {
                         self.was_backup = matches!(before, State::Backup(_) | State::Contested(_));
                     }
-                    // Somebody else has the addresses either way.
+                    // In both states another host has the addresses, so there is nothing to notify.
                     (State::Backup(_), State::Contested(_)) | (State::Contested(_), _) => {}
                     (_, State::Backup(_) | State::Contested(_)) => self.tell(Said::Backup),
                 }
@@ -626,7 +629,7 @@ impl Speaker {
                 State::Fault(why) => Some(why.clone()),
                 _ => None,
             };
-            // Whatever is wrong there, it is opened anew.
+            // Reopen the interface after any failure.
             self.place = None;
         }
         self.report();
@@ -635,7 +638,7 @@ impl Speaker {
         }
     }
 
-    /// The cluster hears what is new.
+    /// Publishes status changes to the cluster.
     fn report(&mut self) {
         let state = self.machine.state();
         if *state == State::Ended {
@@ -712,7 +715,7 @@ impl Speaker {
 
     async fn release(&self, link: u32, address: &Address) {
         if let Err(error) = self.holder.release(link, address).await {
-            // It is not renewed any more, so it ends within two seconds.
+            // The address is no longer renewed, so it expires within two seconds.
             self.log(&error.to_string());
         }
     }
@@ -724,7 +727,7 @@ impl Speaker {
         self.bursts.begin(boot_us(), self.param.announcing);
     }
 
-    /// Says once where the addresses are.
+    /// Sends one announcement for each address.
     fn announce(&self) {
         let Some(place) = &self.place else {
             return;
@@ -742,10 +745,10 @@ impl Speaker {
                 continue;
             };
             for (_, address) in here {
-                // A full queue is not the end: it is said again.
+                // A full queue is not fatal; the announcement is repeated.
                 drop(wire.announce(address.ip));
             }
-            // Who closes such a socket waits for the kernel.
+            // Closing a packet socket blocks.
             tokio::task::spawn_blocking(move || drop(wire));
         }
     }
@@ -755,7 +758,7 @@ impl Speaker {
     }
 }
 
-/// Who takes part in an election does not wait for a disk.
+/// Locks memory so that paging cannot delay the election.
 fn stay_in_memory(env: &Env) {
     use rustix::mm::{MlockAllFlags, mlockall};
     if let Err(error) = mlockall(MlockAllFlags::CURRENT | MlockAllFlags::ONFAULT) {
@@ -763,7 +766,7 @@ fn stay_in_memory(env: &Env) {
     }
 }
 
-/// To the system's log, as nobody reads what this process prints.
+/// Logs to syslog, since this process's output is not read.
 fn log(env: &Env, text: &str) {
     const DAEMON_NOTICE: u8 = 3 << 3 | 5;
     let name = control::name(env);
@@ -771,7 +774,7 @@ fn log(env: &Env, text: &str) {
         "<{DAEMON_NOTICE}>systole-vrrp[{}]: {name}: {text}",
         std::process::id()
     );
-    // A machine without a log has nobody who misses it.
+    // Without a syslog socket, the message is discarded.
     if let Ok(socket) = UnixDatagram::unbound()
         && socket.set_nonblocking(true).is_ok()
     {

@@ -1,5 +1,6 @@
-//! What a speaker tells the cluster besides the word in `vrrp-NAME`: the node attribute `#vrrp-NAME`, in JSON. Status, explanations and
-//! metrics are made from it. It changes when something changes that people want to know, not with each advert: all nodes write it down.
+//! Detailed speaker status, published as JSON in the node attribute `#vrrp-NAME` alongside
+//! `vrrp-NAME`. Status output, explanations and metrics are built from it. It changes only on
+//! significant events, not per advert, because every update is written on all nodes.
 
 use std::net::IpAddr;
 
@@ -9,50 +10,50 @@ use super::hear::{Dropped, Why};
 use super::machine::State;
 use crate::net::garp::mac_text;
 
-/// After this time without an advert of anybody else it is quiet.
+/// Time without a peer's advert after which the network is reported as quiet.
 const QUIET_US: u64 = 3_600_000_000;
-/// Another reason why one is dropped is told after so long.
+/// Minimum time before the reported rejection reason is replaced.
 const REFUSED_US: u64 = 60_000_000;
-/// An advert that was dropped is told of for so long.
+/// How long a dropped advert is reported.
 const DROPPED_US: u64 = 180_000_000;
 
-/// Where a speaker stands.
+/// Detailed status of a speaker.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Story {
-    /// The word of `vrrp-NAME`.
+    /// State, as in `vrrp-NAME`.
     pub state: String,
-    /// The same in a sentence.
+    /// Human-readable state.
     pub text: String,
-    /// Since when, in seconds since 1970.
+    /// Time of entering the state, in seconds since 1970.
     pub since_s: i64,
-    /// Our own.
+    /// Local priority.
     pub priority: u8,
-    /// The outsider that is master.
+    /// Address of the external master.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub master: Option<IpAddr>,
-    /// Its priority.
+    /// Priority of the external master.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub master_priority: Option<u8>,
-    /// Who has the addresses although nobody is heard.
+    /// MAC of the host that holds the addresses although no adverts arrive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mac: Option<String>,
-    /// What arrives and is of no use.
+    /// Adverts that are being rejected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused: Option<Refused>,
-    /// Nobody else has said anything since then.
+    /// Time since which no peer has sent an advert.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quiet_since_s: Option<i64>,
 }
 
-/// Adverts that are dropped.
+/// Details of rejected adverts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refused {
-    /// Who sends them.
+    /// Sender address.
     pub from: IpAddr,
-    /// What is wrong with them, and how both sides agree again.
+    /// Reason for the rejection, with a hint.
     pub why: String,
-    /// The parameter that heals it on our side, with its value.
+    /// Local parameter and value that would fix the mismatch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cure: Option<(String, String)>,
 }
@@ -76,57 +77,58 @@ impl Refused {
 }
 
 impl Story {
-    /// The name of the attribute.
+    /// Returns the attribute name.
     #[must_use]
     pub fn attribute(name: &str) -> String {
         format!("#vrrp-{name}")
     }
 
-    /// Reads the attribute.
+    /// Parses the attribute value.
     #[must_use]
     pub fn read(value: &str) -> Option<Self> {
         serde_json::from_str(value).ok()
     }
 
-    /// The value of the attribute.
+    /// Returns the attribute value.
     #[must_use]
     pub fn value(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }
 }
 
-/// Keeps the story up to date. Times are those of [`crate::clock::boot_us`], and what people read is by the wall's clock.
+/// Maintains the status. Internal times come from [`crate::clock::boot_us`]; reported times are
+/// wall-clock.
 #[derive(Debug, Default)]
 pub(super) struct Teller {
     story: Story,
     heard_us: Option<u64>,
     dropped_us: u64,
-    /// When that was told.
+    /// Time when the rejection reason was last updated.
     refused_us: u64,
 }
 
 impl Teller {
-    /// Somebody else spoke.
+    /// Records a valid advert from a peer.
     pub(super) fn heard(&mut self, now_us: u64) {
         self.heard_us = Some(now_us);
     }
 
-    /// Somebody else spoke, and in vain.
+    /// Records a rejected advert from a peer.
     pub(super) fn dropped(&mut self, now_us: u64, dropped: &Dropped) {
         (self.heard_us, self.dropped_us) = (Some(now_us), now_us);
-        // Some reasons have another number in each advert.
+        // Rate-limit updates: some reasons contain a different number for each advert.
         if self.story.refused.is_none() || now_us >= self.refused_us + REFUSED_US {
             self.refused_us = now_us;
             self.story.refused = Some(Refused::of(dropped));
         }
     }
 
-    /// Parameters changed: what was dropped may be right now.
+    /// Clears the rejection after a parameter change, which may have fixed it.
     pub(super) fn forget(&mut self) {
         self.story.refused = None;
     }
 
-    /// The story as it is now.
+    /// Returns the current status.
     pub(super) fn told(&mut self, now_us: u64, now_s: i64, state: &State, priority: u8) -> &Story {
         let last = &self.story;
         let word = state.word();
@@ -167,7 +169,7 @@ mod tests {
     const SECOND_US: u64 = 1_000_000;
 
     #[test]
-    fn it_changes_only_with_what_people_want_to_know() {
+    fn status_changes_only_on_significant_events() {
         let mut teller = Teller::default();
         let from = "192.0.2.7".parse().unwrap();
         let other = |priority| State::Backup(Some(Other { from, priority }));
@@ -197,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn quiet_is_dated_from_the_last_word() {
+    fn quiet_period_starts_at_last_advert() {
         let mut teller = Teller::default();
         teller.heard(0);
         let hour_us = 3600 * SECOND_US;

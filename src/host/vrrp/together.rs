@@ -1,6 +1,6 @@
-//! Speakers of one machine that change together, as the members of keepalived's `vrrp_sync_group`: all are master, or none is. Each is a
-//! process of its own, and tells the others where it stands when that changes, and a few times each second. Who does not answer can't be
-//! master, and then nobody is.
+//! Sync groups, like keepalived's `vrrp_sync_group`: either all member speakers on a host are
+//! master or none is. Each is a separate process that sends its state to the others on every change
+//! and several times per second. If one does not respond, none can be master.
 // spec keepalived §3.7
 
 use std::collections::BTreeMap;
@@ -13,37 +13,37 @@ use super::control::{self, Request};
 use super::machine::Others;
 use crate::ocf::Env;
 
-/// The others are told so often, besides at each change.
+/// Interval of state updates, in addition to those on change.
 const AGAIN: Duration = Duration::from_millis(200);
-/// Who is frozen does not count as there.
+/// Response timeout, after which a member counts as absent.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// Where the cluster moves all of them, one after the other, each is alone for a moment.
+/// Grace period for absent members while the cluster moves the group one speaker at a time.
 const MOVING_US: u64 = 10_000_000;
 
-/// Where one of them stands.
+/// State of one sync group member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stand {
-    /// Whose this is.
+    /// Resource name.
     pub(super) name: String,
-    /// Why it can't take part by itself, whatever the others do.
+    /// Its own fault, independent of the other members.
     pub(super) fault: Option<String>,
     pub(super) is_master: bool,
-    /// Until then it leaves its addresses to somebody else.
+    /// Time until which it defers to another master.
     pub(super) obeys_until_us: u64,
-    /// It ends here, and goes on at another node.
+    /// Whether it is moving to another node.
     pub(super) is_moving: bool,
 }
 
-/// What is known of the others.
+/// Known state of the other members.
 #[derive(Debug, Default)]
 pub(super) struct Together {
-    /// By their names; none of one that does not answer.
+    /// State by name; `None` if the member does not respond.
     known: BTreeMap<String, Option<Stand>>,
     moving_until_us: u64,
 }
 
 impl Together {
-    /// These change with us from now on.
+    /// Sets the member list.
     pub(super) fn name(&mut self, names: &[String]) {
         self.known.retain(|name, _| names.contains(name));
         for name in names {
@@ -51,7 +51,7 @@ impl Together {
         }
     }
 
-    /// One of them said where it stands, or did not answer.
+    /// Records a member's state, or `None` if it did not respond.
     pub(super) fn hear(&mut self, now_us: u64, name: &str, stand: Option<Stand>) {
         let Some(known) = self.known.get_mut(name) else {
             return;
@@ -63,12 +63,12 @@ impl Together {
         }
     }
 
-    /// The cluster moves us, and the others with us: who is not there yet is not missed.
+    /// Starts the grace period of a move, during which absent members are tolerated.
     pub(super) fn moves(&mut self, now_us: u64) {
         self.moving_until_us = now_us + MOVING_US;
     }
 
-    /// A fault of one is a fault of all.
+    /// Returns a member's fault, which applies to the whole group.
     pub(super) fn fault(&self) -> Option<String> {
         self.known.iter().find_map(|(name, stand)| {
             let why = stand.as_ref()?.fault.as_ref()?;
@@ -78,7 +78,7 @@ impl Together {
         })
     }
 
-    /// What follows for our own election.
+    /// Returns the group's constraint on the local election.
     pub(super) fn others(&self, now_us: u64) -> Others {
         let mut there = self.known.values().flatten();
         if self.waits_for(now_us).is_some() {
@@ -90,7 +90,7 @@ impl Together {
         }
     }
 
-    /// Who keeps us from being master, in words.
+    /// Describes the member that prevents this speaker from becoming master.
     pub(super) fn waits_for(&self, now_us: u64) -> Option<String> {
         self.known.iter().find_map(|(name, stand)| match stand {
             None if now_us < self.moving_until_us => None,
@@ -106,7 +106,7 @@ impl Together {
     }
 }
 
-/// Tells the others for as long as somebody listens to what they answer.
+/// Sends state updates to the members until the receiver of their responses is dropped.
 pub(super) async fn keep_telling(
     env: Env,
     mut stand: watch::Receiver<(Vec<String>, Stand)>,
@@ -130,7 +130,7 @@ pub(super) async fn keep_telling(
     }
 }
 
-/// Tells all of them at once, and returns where they stand.
+/// Sends the local state to all members concurrently and returns theirs.
 pub(super) async fn tell(
     env: &Env,
     names: &[String],
@@ -182,7 +182,7 @@ mod tests {
         assert!(together.fault().is_some_and(|why| why.starts_with("a, ")));
         together.hear(9, "stranger", None);
 
-        // All of them move, one after the other.
+        // The whole group moves, one member at a time.
         let moving = Stand {
             is_moving: true,
             ..stand("a")

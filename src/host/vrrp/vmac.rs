@@ -1,5 +1,5 @@
-//! A MAC that belongs to the virtual router and not to a machine: clients keep what they have learnt when another one becomes master.
-//! It is on an interface of its own, which is there for as long as the speaker is.
+//! Virtual MAC: it belongs to the virtual router rather than a host, so clients' caches stay valid
+//! when the master changes. It is on a separate interface that exists for the speaker's lifetime.
 // spec keepalived §3.6
 
 use std::fs;
@@ -9,8 +9,9 @@ use rtnetlink::{Handle, LinkMacVlan};
 
 use crate::net::{Seen, SeenLink};
 
-/// What the kernel must not do where two interfaces are in one subnet: answer ARP for each other's addresses, or ask for clients in the
-/// name of a virtual address, from which they would learn the machine's own MAC.
+/// Sysctls for two interfaces in one subnet. The kernel must not answer ARP for the other
+/// interface's addresses, nor send requests from a virtual address, which would teach clients the
+/// host's own MAC.
 const OF_BASE: [(&str, &str); 3] = [
     ("ipv4/conf/{}/arp_ignore", "1"),
     ("ipv4/conf/{}/arp_filter", "1"),
@@ -26,24 +27,25 @@ const OF_OURS: [(&str, &str); 6] = [
     ("ipv6/conf/{}/addr_gen_mode", "1"),
 ];
 
-/// The names that the interface may have: `vrrp.51` as with keepalived; where another interface has a router of this number, too, the
-/// second one has the number of its own interface behind it, as in `vrrp.51.3`.
+/// Returns the candidate interface names: `vrrp.51` as in keepalived or, if another interface uses
+/// the same VRID, with the parent's index appended, as in `vrrp.51.3`.
 fn names(base: u32, vrid: u8, is_v4: bool) -> [String; 2] {
     let kind = if is_v4 { "vrrp" } else { "vrrp6" };
     [format!("{kind}.{vrid}"), format!("{kind}.{vrid}.{base}")]
 }
 
-/// The interface, if it is there already. Whose it is is known by the interface below, so it is found again after a restart.
+/// Finds the existing interface. It is identified by its parent, so it is found again after a
+/// restart.
 pub(super) fn find(seen: &Seen, base: u32, vrid: u8, is_v4: bool) -> Option<&SeenLink> {
     let names = names(base, vrid, is_v4);
     let mut there = names.iter().filter_map(|name| seen.find(name));
     there.find(|link| link.up && link.below == Some(base))
 }
 
-/// Makes the interface.
+/// Creates the interface.
 ///
 /// # Errors
-/// Says what the kernel has against it.
+/// Returns the kernel's error.
 pub(super) async fn make(
     handle: &Handle,
     seen: &Seen,
@@ -52,7 +54,7 @@ pub(super) async fn make(
     is_v4: bool,
 ) -> Result<(), String> {
     let mut names = names(base.index, vrid, is_v4).into_iter();
-    // A name is taken if it is there on another interface.
+    // A name is taken if it exists on another parent interface.
     let is_taken = |name: &String| {
         let there = seen.find(name);
         there.is_some_and(|link| link.below != Some(base.index))
@@ -63,7 +65,7 @@ pub(super) async fn make(
     let failed = |e: rtnetlink::Error| format!("failed to make interface {name}: {e}");
     let mac = vec![0, 0, 0x5e, 0, if is_v4 { 1 } else { 2 }, vrid];
     let link = LinkMacVlan::new(&name, base.index, MacVlanMode::Private).address(mac);
-    // One that was left down by a speaker that was killed in between is made whole here.
+    // If a killed speaker left the interface half configured, finish its setup.
     if let Err(error) = handle.link().add(link.build()).execute().await
         && !matches!(&error, rtnetlink::Error::NetlinkError(e) if e.raw_code() == -17)
     {
@@ -72,7 +74,7 @@ pub(super) async fn make(
     let of_base = OF_BASE.iter().map(|it| (it, &base.name));
     for ((file, value), link) in of_base.chain(OF_OURS.iter().map(|it| (it, &name))) {
         let path = format!("/proc/sys/net/{}", file.replace("{}", link));
-        // Where IPv6 is off there is nothing to set for it.
+        // The IPv6 sysctl does not exist if IPv6 is disabled.
         if let Err(error) = fs::write(&path, value)
             && error.kind() != std::io::ErrorKind::NotFound
         {
@@ -83,8 +85,8 @@ pub(super) async fn make(
     handle.link().set(up).execute().await.map_err(failed)
 }
 
-/// Takes the interface away.
+/// Deletes the interface.
 pub(super) async fn remove(handle: &Handle, link: u32) {
-    // Who is gone already needs no removal.
+    // It may already be gone.
     let _ = handle.link().del(link).execute().await;
 }

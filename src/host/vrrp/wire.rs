@@ -1,4 +1,4 @@
-//! Adverts on their way: raw sockets of one interface.
+//! Raw sockets for sending and receiving adverts on one interface.
 
 use std::io::{self, Read};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
@@ -13,29 +13,31 @@ use super::packet::{AH, Advert, Checksum, Datagram, Envelope, TRAFFIC_CLASS, VRR
 use super::param::Param;
 use crate::net::SeenLink;
 
-/// The kernel takes packets with their header.
+/// `IPPROTO_RAW`: packets are sent with their IP header.
 const WITH_HEADER: i32 = 255;
 
-/// Adverts leave and arrive here.
+/// Advert sockets of one interface.
 pub(super) struct Wire {
     from: IpAddr,
-    /// The group, or all peers.
+    /// Destinations: the multicast group or all peers.
     to: Vec<IpAddr>,
     ttl: u8,
     link: u32,
     sender: Socket,
     receiver: AsyncFd<Socket>,
-    /// Signed adverts are of another protocol. We hear them also without a password, to say so.
+    /// Socket for AH adverts, which use another IP protocol. Open even without a password, to
+    /// report the mismatch.
     signed: Option<AsyncFd<Socket>>,
     number: u32,
     buffer: Vec<u8>,
 }
 
 impl Wire {
-    /// Opens the sockets, and joins the group. `home` has the addresses of the master.
+    /// Opens the sockets and joins the group. `home` is the interface that carries the virtual
+    /// addresses.
     ///
     /// # Errors
-    /// Says what the kernel has against it.
+    /// Returns the kernel's error.
     pub(super) fn open(
         param: &Param,
         link: &SeenLink,
@@ -48,7 +50,7 @@ impl Wire {
                 let sender = Socket::new(Domain::IPV4, Type::RAW, Some(WITH_HEADER.into()))?;
                 sender.set_header_included_v4(true)?;
                 sender.set_multicast_loop_v4(false)?;
-                // From the virtual MAC, if there is one, so that switches know where it is.
+                // Send from the virtual MAC, if any, so that switches learn its port.
                 sender.bind_device(Some(home.name.as_bytes()))?;
                 let receiver = receiver_v4(VRRP, group, link)?;
                 (sender, receiver, Some(receiver_v4(AH, group, link)?))
@@ -66,21 +68,22 @@ impl Wire {
             sender,
             receiver: watched(receiver)?,
             signed: signed.map(watched).transpose()?,
-            // Others drop signed packets that do not count on, also after we started anew.
+            // Start from the clock: peers drop AH packets whose sequence number does not increase,
+            // even across a restart.
             number: crate::clock::wall_s() as u32,
             buffer: vec![0; 4096],
         })
     }
 
-    /// Where our adverts come from.
+    /// Returns the source address of adverts.
     pub(super) fn from(&self) -> IpAddr {
         self.from
     }
 
-    /// Sends an advert to everybody.
+    /// Sends an advert to all destinations.
     ///
     /// # Errors
-    /// The last failure; the others got it.
+    /// Returns the last failure, after trying every destination.
     pub(super) fn send(
         &mut self,
         advert: &Advert,
@@ -88,7 +91,8 @@ impl Wire {
         ah_password: Option<&str>,
     ) -> io::Result<()> {
         let mut outcome = Ok(());
-        // One for all peers: with one for each it would run away from the clock, from which the next speaker counts on.
+        // Use one number for all peers. One per peer would outrun the clock, from which the next
+        // speaker starts counting.
         self.number = self.number.wrapping_add(1);
         for to in &self.to {
             let message = advert.message(self.from, *to, form);
@@ -134,7 +138,7 @@ impl Wire {
         Ok(())
     }
 
-    /// The next packet, if there is one. What is no packet of IP at all is left out.
+    /// Returns the next packet, if any. Malformed IP packets are discarded.
     pub(super) fn next(&mut self) -> Option<Datagram<'_>> {
         if self.from.is_ipv6() {
             let (from, to, hop_limit, len) = self
@@ -160,7 +164,7 @@ impl Wire {
     }
 }
 
-/// One attempt, which tells the runtime when there is nothing more.
+/// A single non-blocking read that clears the runtime's readiness if there is no data.
 trait TryNow {
     fn try_io_now<T>(&self, read: impl FnOnce(&Socket) -> io::Result<T>) -> Option<T>;
 }
@@ -176,7 +180,8 @@ fn receiver_v4(protocol: u8, group: Option<IpAddr>, link: &SeenLink) -> io::Resu
     let socket = Socket::new(Domain::IPV4, Type::RAW, Some(i32::from(protocol).into()))?;
     socket.set_nonblocking(true)?;
     socket.bind_device(Some(link.name.as_bytes()))?;
-    // Another program of this host may be in the group; who speaks with peers does not hear it.
+    // Another local program may have joined the group; a unicast speaker must not receive its
+    // traffic.
     socket.set_multicast_all_v4(false)?;
     if let Some(IpAddr::V4(group)) = group {
         socket.join_multicast_v4_n(&group, &InterfaceIndexOrAddress::Index(link.index))?;
@@ -233,14 +238,15 @@ fn read_v6(socket: &Socket, buffer: &mut [u8]) -> io::Result<(Ipv6Addr, Ipv6Addr
     Ok((from, to, hop_limit, message.bytes))
 }
 
-/// Where adverts come from if nobody says so: the first address of the interface that is not a virtual one.
+/// Returns the source address of adverts: the configured one, or the interface's first non-virtual
+/// address.
 pub(super) fn source(
     param: &Param,
     link: &SeenLink,
     addresses: &[crate::net::SeenAddress],
 ) -> Option<IpAddr> {
     let is_virtual = |ip: IpAddr| param.all().any(|address| address.ip == ip);
-    // Peers may be further away than the link.
+    // Unicast peers may be off-link.
     let wants_local = match param.peers.first() {
         Some(IpAddr::V6(peer)) => peer.is_unicast_link_local(),
         _ => true,

@@ -1,4 +1,4 @@
-//! `DNS_CHECK`: the name server answers a question by UDP, without an error.
+//! `DNS_CHECK`: passes if the server answers a UDP query without an error.
 
 use std::sync::atomic::{AtomicU16, Ordering};
 
@@ -8,7 +8,7 @@ use super::limit::{Trouble, within};
 use super::socket;
 use crate::balance::config::{Question, Target};
 
-/// Tells late answers from those that are awaited.
+/// Next query ID, used to discard late responses.
 static NEXT: AtomicU16 = AtomicU16::new(1);
 
 pub(super) async fn ask(target: &Target, question: &Question) -> Result<(), Trouble> {
@@ -20,7 +20,7 @@ pub(super) async fn ask(target: &Target, question: &Question) -> Result<(), Trou
         let mut buffer = [0; 4096];
         loop {
             let length = socket.recv(&mut buffer).await?;
-            // What can't be read is no answer; the right one may still come.
+            // Ignore malformed packets; the real response may still arrive.
             if let Ok(answer) = Packet::parse(&buffer[..length])
                 && answer.id() == id
                 && answer.has_flags(PacketFlag::RESPONSE)

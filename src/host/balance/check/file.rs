@@ -1,4 +1,4 @@
-//! `FILE_CHECK`: the number in a file.
+//! `FILE_CHECK`: reads a number from a file.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,7 +12,8 @@ use crate::balance::config::Number;
 
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// Files whose last reader still waits: a disk may stand still, and a pipe has nobody at its other end. Another one would only wait beside it.
+/// Files whose last read is still blocked (stalled disk, or a FIFO without a writer). Another read
+/// would block too.
 static WAITS: Mutex<BTreeMap<String, JoinHandle<io::Result<String>>>> = Mutex::new(BTreeMap::new());
 
 async fn read(path: &str) -> Result<String, Trouble> {

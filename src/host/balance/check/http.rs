@@ -1,4 +1,4 @@
-//! `HTTP_GET` and `SSL_GET`: pages as they shall be.
+//! `HTTP_GET` and `SSL_GET`: fetch URLs and validate the responses.
 
 use std::time::Duration;
 
@@ -17,9 +17,9 @@ use super::{socket, tls};
 use crate::balance::config::{HttpVersion, Pages, Target, Url};
 use crate::balance::machine::Part;
 
-/// A page that is longer is not a page for a check.
+/// Maximum size of a response body.
 const LONGEST: usize = 4 << 20;
-/// So many times `connect_timeout` a page may take altogether, if it goes on coming.
+/// Total time allowed per URL while data keeps arriving, as a multiple of `connect_timeout`.
 const PATIENCE: u32 = 10;
 
 pub(super) async fn ask(target: &Target, pages: &Pages, part: Part) -> Result<(), Trouble> {
@@ -44,7 +44,7 @@ async fn page(target: &Target, pages: &Pages, url: &Url) -> Result<(), Trouble> 
     let name = match &url.host {
         Some(host) if spoken.sni => ServerName::try_from(host.clone())
             .map_err(|_| format!("'{host}' is no name for TLS"))?,
-        // An address is never sent as a name.
+        // An IP address is never sent as SNI.
         _ => ServerName::from(target.address.ip()),
     };
     let connector = TlsConnector::from(tls::config(spoken).await?);
@@ -66,7 +66,7 @@ where
         .await
         .map_err(|e| e.to_string())?;
     let request = request(target, version, url)?;
-    // Both in this task: when it is dropped, so is the connection.
+    // Drive both in this task, so that dropping it closes the connection.
     let talk = async {
         let answer = sender.send_request(request);
         let mut response = within(target, "request", async { answer.await.map_err(other) }).await?;
@@ -75,7 +75,7 @@ where
     tokio::pin!(talk, connection);
     tokio::select! {
         done = &mut talk => done,
-        // Its end may come before the answer is read to its own.
+        // The connection may finish before the response is fully read.
         _ = &mut connection => talk.await,
     }
 }

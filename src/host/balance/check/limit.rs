@@ -1,14 +1,14 @@
-//! Each part of a check ends within its time, and its trouble is said in words.
+//! Timeouts and error messages for the steps of a health check.
 
 use std::io;
 use std::time::Duration;
 
 use crate::balance::config::Target;
 
-/// Why a server is not well.
+/// Reason for a failed check.
 pub(super) type Trouble = String;
 
-/// A part of a check that may take as long as `connect_timeout` says.
+/// Runs one step of a check, limited to `connect_timeout`.
 pub(super) async fn within<T>(
     target: &Target,
     what: &str,
@@ -24,7 +24,7 @@ pub(super) async fn within<T>(
     }
 }
 
-/// An error in the system's words, without its number.
+/// Returns the OS error message without the error number.
 pub(super) fn plain(error: &io::Error) -> String {
     let text = error.to_string();
     text.split(" (os error")

@@ -1,7 +1,11 @@
-//! Asks a real server whether it is well, once. When to ask, and what several answers mean, is decided elsewhere.
-//! Enters: a check.
-//! Leaves: an answer, always within its time.
-//! May touch: sockets to the real server, the program or the file that the check names.
+//! Runs a single health check of a real server. Scheduling and interpreting results happen
+//! elsewhere.
+//!
+//! Inputs: a check.
+//!
+//! Outputs: its result, always within the timeout.
+//!
+//! Side effects: connects to the real server, runs the check script or reads the tracked file.
 
 mod dns;
 mod file;
@@ -19,7 +23,7 @@ use limit::Trouble;
 use super::config::{Pages, Probe};
 use super::machine::{Answer, Part};
 
-/// Asks once.
+/// Runs the check once.
 pub async fn ask(probe: &Probe, part: Part) -> Answer {
     let answer = match probe {
         Probe::Tcp(target) => socket::connect(target).await.map(drop),
@@ -34,10 +38,10 @@ pub async fn ask(probe: &Probe, part: Part) -> Answer {
     self::answer(answer.map(|()| 0))
 }
 
-/// Whether this machine has what a check needs to be asked at all.
+/// Verifies that this host has the prerequisites of a check.
 ///
 /// # Errors
-/// Says what is missing.
+/// Returns what is missing.
 pub async fn is_possible(probe: &Probe) -> Result<(), String> {
     match probe {
         Probe::Http(_, Pages { tls: Some(tls), .. }) => tls::config(tls).await.map(drop),

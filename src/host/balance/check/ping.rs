@@ -16,14 +16,14 @@ use super::limit::{Trouble, within};
 use super::socket;
 use crate::balance::config::Target;
 
-/// Number of a question, in identifier and sequence.
+/// Request counter, encoded in the ICMP identifier and sequence number.
 static NEXT: AtomicU32 = AtomicU32::new(0);
 
 const LENGTH: usize = 8 + 16;
 
 pub(super) async fn ask(target: &Target) -> Result<(), Trouble> {
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
-    // The identifier holds part of our process id, as other programs of this machine ask, too.
+    // Mix our PID into the identifier, because other local processes send pings too.
     let id = (std::process::id() as u16) ^ (number >> 16) as u16;
     let sequence = number as u16;
     let is_v4 = matches!(target.address.ip(), IpAddr::V4(_));
@@ -67,7 +67,8 @@ fn request(is_v4: bool, id: u16, sequence: u16) -> Vec<u8> {
     bytes
 }
 
-/// Which question it answers, if it answers any. With IPv4 the kernel hands out the IP header, too.
+/// Returns the identifier and sequence number of an echo reply. For IPv4, the kernel includes the
+/// IP header.
 fn answers(is_v4: bool, bytes: &[u8]) -> Option<(u16, u16)> {
     if is_v4 {
         let ip = Ipv4Packet::new(bytes)?;

@@ -1,4 +1,4 @@
-//! `MISC_CHECK`: a program ends with 0, or sets the weight.
+//! `MISC_CHECK`: runs a script that exits with 0 or sets the weight through its exit status.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `SMTP_CHECK`: the mail server greets, and answers `HELO` and `QUIT`.
+//! `SMTP_CHECK`: passes if the server sends a greeting and accepts `HELO` and `QUIT`.
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -7,7 +7,7 @@ use super::limit::{Trouble, within};
 use super::socket;
 use crate::balance::config::Target;
 
-/// More than any greeting has.
+/// Maximum number of bytes read from the server.
 const LONGEST: u64 = 64 << 10;
 
 pub(super) async fn ask(target: &Target, name: &str) -> Result<(), Trouble> {
@@ -26,7 +26,7 @@ pub(super) async fn ask(target: &Target, name: &str) -> Result<(), Trouble> {
     Ok(())
 }
 
-/// Reads an answer, whose lines but the last have a hyphen behind the code.
+/// Reads a reply. All lines but the last have a hyphen after the code.
 async fn expect(
     target: &Target,
     lines: &mut BufReader<tokio::io::Take<TcpStream>>,

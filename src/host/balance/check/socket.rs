@@ -1,4 +1,4 @@
-//! Connections to a real server, from where the check says. `TCP_CHECK` is no more than that.
+//! Connects to a real server from the configured source. This is all that `TCP_CHECK` does.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -9,7 +9,7 @@ use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use super::limit::{Trouble, within};
 use crate::balance::config::Target;
 
-/// Connects by TCP.
+/// Opens a TCP connection.
 pub(super) async fn connect(target: &Target) -> Result<TcpStream, Trouble> {
     within(target, "connect", async {
         let socket = match target.address {
@@ -22,12 +22,12 @@ pub(super) async fn connect(target: &Target) -> Result<TcpStream, Trouble> {
     .await
 }
 
-/// A UDP socket that hears the server alone, and what the network says of it.
+/// Opens a connected UDP socket, which receives only the server's datagrams and ICMP errors.
 pub(super) fn datagrams(target: &Target) -> io::Result<UdpSocket> {
     connected(target, Type::DGRAM, None)
 }
 
-/// The same for another protocol right above IP.
+/// Opens a connected socket for any protocol directly above IP.
 pub(super) fn connected(
     target: &Target,
     kind: Type,
@@ -52,7 +52,7 @@ fn prepare(socket: &SockRef<'_>, target: &Target) -> io::Result<()> {
             SocketAddr::V4(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
             SocketAddr::V6(_) => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         };
-        // The last check's port is held for a minute otherwise.
+        // Otherwise the previous check's port stays in `TIME_WAIT` for a minute.
         socket.set_reuse_address(true)?;
         socket.bind(&SocketAddr::new(target.from.unwrap_or(any), target.from_port).into())?;
     }

@@ -1,4 +1,4 @@
-//! Each check against servers of its own on loopback.
+//! Tests of each check type against test servers on loopback.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use super::ask;
 use crate::balance::config::read;
 use crate::balance::machine::{Answer, Part};
 
-/// The answer of a check that is written as in a configuration, with a second as its time.
+/// Runs a check given in configuration syntax, with a timeout of one second.
 async fn asked(server: SocketAddr, words: &str) -> Answer {
     let config = format!(
         "connect_timeout 1; protocol TCP; real_server {} {} {{ weight 3; {words} }}",
@@ -24,7 +24,8 @@ fn bad(text: &str) -> Answer {
     Answer::Bad(text.into())
 }
 
-/// A server that says each text once it has heard something; the first one at once if it is a greeting.
+/// Starts a server that sends each text in reply to input. With `greeting`, it sends the first
+/// immediately.
 async fn server(greeting: bool, texts: &'static [&'static str]) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -111,7 +112,7 @@ async fn pages() {
 }
 
 #[tokio::test]
-async fn mail() {
+async fn smtp_check_validates_greeting() {
     let well = server(
         true,
         &["220-lb\r\n220 hello\r\n", "250 yes\r\n", "221 bye\r\n"],
@@ -125,7 +126,7 @@ async fn mail() {
     );
 }
 
-/// A server that answers each datagram with what `answer` makes of it.
+/// Starts a UDP server that replies with the result of `answer`.
 async fn datagrams(answer: fn(&[u8]) -> Vec<u8>) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
@@ -139,7 +140,7 @@ async fn datagrams(answer: fn(&[u8]) -> Vec<u8>) -> SocketAddr {
 }
 
 #[tokio::test]
-async fn names() {
+async fn dns_check_validates_response_code() {
     let well = datagrams(|asked| {
         let mut packet = simple_dns::Packet::parse(asked).unwrap().into_reply();
         *packet.rcode_mut() = match packet.questions[0].qname.to_string().as_str() {
@@ -162,7 +163,7 @@ async fn names() {
 }
 
 #[tokio::test]
-async fn answers_by_udp() {
+async fn udp_check_validates_reply() {
     let echo = datagrams(<[u8]>::to_vec).await;
     assert_eq!(
         asked(echo, "UDP_CHECK { payload 01ff; require_reply 0 1 xf }").await,
@@ -188,7 +189,7 @@ async fn answers_by_udp() {
 }
 
 #[tokio::test]
-async fn echoes() {
+async fn ping_check_passes_on_loopback() {
     if !nix::unistd::geteuid().is_root() {
         println!("SKIPPED: only root may ping without help");
         return;
@@ -203,7 +204,7 @@ async fn echoes() {
 }
 
 #[tokio::test]
-async fn programs_and_files() {
+async fn script_and_file_checks_report_result_and_weight() {
     let here = SocketAddr::from(([127, 0, 0, 1], 80));
     let program =
         |line: &str| format!("MISC_CHECK {{ misc_timeout 1; misc_path \"/bin/sh -c '{line}'\"");
@@ -224,7 +225,7 @@ async fn programs_and_files() {
         asked(here, &format!("{}; misc_dynamic }}", program("exit 1"))).await,
         bad("exit status 1")
     );
-    // Whatever it started goes with it.
+    // The script's child processes are killed too.
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("w");
     let file = file.display();
@@ -247,7 +248,7 @@ async fn programs_and_files() {
 }
 
 #[tokio::test]
-async fn nobody_waits_for_one_that_hangs() {
+async fn hung_check_does_not_block_others() {
     let hangs = server(false, &[]).await;
     let well = server(false, &["HTTP/1.0 200 OK\r\n\r\n"]).await;
     let begin = crate::clock::Mono::now();

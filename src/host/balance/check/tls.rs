@@ -1,5 +1,6 @@
-//! How checks speak TLS. Certificates are not verified, as keepalived does it: the check asks whether the service answers, and real
-//! servers seldom have a certificate for their own address. A server that asks who we are is told, where that is configured.
+//! TLS for health checks. As in keepalived, server certificates are not verified: the check only
+//! tests that the service responds, and real servers rarely have a certificate for their own
+//! address. A client certificate is presented if configured.
 
 use std::sync::{Arc, LazyLock};
 
@@ -19,7 +20,8 @@ use tokio_rustls::rustls::{
 use super::limit::{Trouble, plain};
 use crate::balance::config::{Identity, Tls};
 
-/// How a check speaks. Files are read each time, so that a renewed certificate counts at once.
+/// Builds the TLS client configuration. Files are read each time, so a renewed certificate applies
+/// immediately.
 pub(super) async fn config(tls: &Tls) -> Result<Arc<ClientConfig>, Trouble> {
     let Some(Identity { certificate, key }) = &tls.identity else {
         return Ok(Arc::clone(&NAMELESS));
@@ -54,7 +56,7 @@ fn builder() -> ConfigBuilder<ClientConfig, WantsClientCert> {
         .with_custom_certificate_verifier(verifier)
 }
 
-/// Any certificate will do, if the server has its key.
+/// Accepts any certificate, provided that the server holds its private key.
 #[derive(Debug)]
 struct Anybody(Arc<CryptoProvider>);
 

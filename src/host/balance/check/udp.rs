@@ -1,4 +1,5 @@
-//! `UDP_CHECK`: nobody says that the port is closed, or an answer comes that looks right.
+//! `UDP_CHECK`: passes if the port is not reported closed or, if a reply is required, a matching
+//! one arrives.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ pub(super) async fn ask(target: &Target, datagram: &Datagram) -> Result<(), Trou
     socket.send(payload).await.map_err(|error| plain(&error))?;
     let mut buffer = vec![0; 65_536];
     let Some(reply) = &datagram.reply else {
-        // Silence is the usual sign of health here.
+        // No reply normally means that the server is healthy.
         let limit = Duration::from_millis(target.timeout_ms);
         return match tokio::time::timeout(limit, socket.recv(&mut buffer)).await {
             Ok(Err(error)) => Err(plain(&error)),
@@ -28,7 +29,7 @@ pub(super) async fn ask(target: &Target, datagram: &Datagram) -> Result<(), Trou
     }
 }
 
-/// Digits are compared as far as both go.
+/// Whether the reply matches. Hex digits are compared up to the shorter length.
 fn fits(reply: &Reply, found: &[u8]) -> bool {
     let digits = found.iter().flat_map(|byte| [byte >> 4, byte & 15]);
     let (least, most) = reply.length;

@@ -1,4 +1,4 @@
-//! The blocks that say how a real server is checked. // spec keepalived §4.5
+//! Parser for health check blocks. // spec keepalived §4.5
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -41,7 +41,7 @@ const URL_WORDS: &[&str] = &[
     "regex_stack",
 ];
 
-/// A check of that server. The weight is the server's as configured.
+/// Parses one check of `server`. `weight` is the server's configured weight.
 pub(super) fn read(
     item: &Item,
     server: &SocketAddr,
@@ -52,7 +52,7 @@ pub(super) fn read(
     let kind = item.words[0].as_str();
     let lines = item.block.as_deref().unwrap_or_default();
     let mut common = Common::new(server, defaults, front);
-    // Older files put the address of a mail server into a block of its own.
+    // Older configurations put the SMTP server address in a `host` block.
     let inner = lines
         .iter()
         .filter(|line| line.is("host") && kind == "SMTP_CHECK");
@@ -135,7 +135,7 @@ pub(super) fn read(
     })
 }
 
-/// What most checks have.
+/// Options common to most checks.
 struct Common {
     defaults: Defaults,
     address: SocketAddr,
@@ -190,7 +190,7 @@ impl Common {
         }
     }
 
-    /// Where it connects to, which needs a port.
+    /// Returns the connection target, which must have a port.
     fn target(&self, item: &Item) -> Read<Target> {
         if self
             .from
@@ -214,7 +214,7 @@ impl Common {
 
     fn times(&self, probe: &Probe) -> Times {
         let pause_ms = match probe {
-            // Reading it costs nothing, and who writes it wants to see what comes of it.
+            // Reading a file is cheap, and operators expect a change to apply promptly.
             Probe::File(_) => self.defaults.pause_ms.min(1000),
             _ => self.defaults.pause_ms,
         };
@@ -311,7 +311,7 @@ fn url(item: &Item, common: &Common) -> Read<Url> {
             "regex_options" => options = flags(line)?,
             "regex_min_offset" => from = values::number(line, "0")?,
             "regex_max_offset" => to = Some(values::number(line, "1000")?),
-            // The search needs no stack.
+            // The regex engine needs no stack.
             "regex_stack" => {}
             _ => return Err(values::unknown(line, "url", URL_WORDS)),
         }
@@ -407,7 +407,7 @@ fn digest(line: &Item) -> Read<[u8; 16]> {
     }
 }
 
-/// Options of PCRE as flags in front of the expression.
+/// Converts PCRE options to inline regex flags.
 fn flags(line: &Item) -> Read<String> {
     let mut flags = String::new();
     for option in rest(line) {
@@ -417,7 +417,8 @@ fn flags(line: &Item) -> Read<String> {
             "dotall" => flags.push('s'),
             "extended" => flags.push('x'),
             "ungreedy" => flags.push('U'),
-            // They make it faster or slower, allow what is allowed anyway, or forbid what is not written.
+            // These only affect performance, allow what is already allowed, or forbid unused
+            // syntax.
             "dollar_endonly" | "dupnames" | "never_ucp" | "never_utf" | "never_backslash_c"
             | "no_auto_capture" | "no_auto_possess" | "no_dotstar_anchor" | "no_start_optimize"
             | "ucp" | "utf" | "use_offset_limit" => {}

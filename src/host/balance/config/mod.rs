@@ -1,8 +1,11 @@
-//! What a virtual server shall be: the parameters `address` and `config`, the latter in keepalived's words, read once into types.
-//! Each refusal names word, line and cure.
-//! Enters: text.
-//! Leaves: [`Service`].
-//! May touch: nothing; pure.
+//! Virtual server configuration: parses the parameters `address` and `config` (keepalived syntax)
+//! into types. Each error gives the keyword, the line and a hint.
+//!
+//! Inputs: text.
+//!
+//! Outputs: [`Service`].
+//!
+//! Side effects: none; pure.
 
 mod check;
 mod service;
@@ -15,87 +18,87 @@ pub use service::read;
 
 use super::table::{Flags, Front, Method, Persistence, Protocol, Scheduler, Timeouts};
 
-/// A virtual server as it was asked for.
+/// Configuration of a virtual server.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Service {
-    /// What clients connect to.
+    /// Virtual addresses or firewall marks that clients connect to.
     pub fronts: Vec<Front>,
-    /// What is spoken.
+    /// Transport protocol.
     pub protocol: Protocol,
-    /// Who gets a new connection.
+    /// Scheduling algorithm for new connections.
     pub scheduler: Scheduler,
-    /// How exactly.
+    /// Scheduler flags.
     pub flags: Flags,
-    /// Clients that stay with their server.
+    /// Session persistence.
     pub persistence: Option<Persistence>,
-    /// Each packet is spread on its own.
+    /// One-packet scheduling: each packet is balanced separately.
     pub one_packet: bool,
-    /// Weight of all servers that are up, with which there is a quorum.
+    /// Total weight of healthy servers required for quorum.
     pub quorum: u32,
-    /// By how much it must be passed.
+    /// Margin by which the quorum threshold must be crossed.
     pub hysteresis: u32,
-    /// Called when there is a quorum.
+    /// Script run when quorum is gained.
     pub quorum_up: Option<Program>,
-    /// Called when there is none any more.
+    /// Script run when quorum is lost.
     pub quorum_down: Option<Program>,
-    /// Who serves without a quorum.
+    /// Fallback server used without quorum.
     pub sorry: Option<Sorry>,
-    /// At its end the programs for what is down are called.
+    /// Whether to run the down scripts when the virtual server stops.
     pub omega: bool,
-    /// Nothing is checked while the address is elsewhere.
+    /// Whether to suspend checks while the address is on another node.
     pub suspend: bool,
-    /// How long connections are remembered that say nothing.
+    /// Idle connection timeouts.
     pub timeouts: Timeouts,
-    /// Named pipes that get a line for each change.
+    /// FIFOs that receive a line for each state change.
     pub pipes: Vec<String>,
-    /// Who is behind it.
+    /// Real servers.
     pub servers: Vec<Real>,
-    /// Words that were read and change nothing here, with the reason.
+    /// Warnings about keywords that are accepted but have no effect.
     pub without_effect: Vec<String>,
 }
 
 impl Service {
-    /// Whether it matters which addresses this machine has.
+    /// Whether the behaviour depends on this host's addresses.
     pub fn needs_addresses(&self) -> bool {
         self.suspend || self.servers.iter().any(|real| real.method != Method::Nat)
     }
 }
 
-/// One server behind it.
+/// Configuration of a real server.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Real {
-    /// Its address and port; port 0 is the one that the client meant.
+    /// Address and port. Port 0 keeps the client's destination port.
     pub address: SocketAddr,
-    /// Its share of new connections.
+    /// Relative share of new connections.
     pub weight: u32,
-    /// How packets come to it.
+    /// Forwarding method.
     pub method: Method,
-    /// From so many connections on it gets no more; 0 is no bound.
+    /// Connection count at which new connections stop; 0 is unlimited.
     pub upper: u32,
-    /// Until it has fewer than so many.
+    /// Connection count below which new connections resume.
     pub lower: u32,
-    /// Called when it is up.
+    /// Script run when the server comes up.
     pub up: Option<Program>,
-    /// Called when it is down.
+    /// Script run when the server goes down.
     pub down: Option<Program>,
-    /// When it is down it keeps its connections.
+    /// Whether the server keeps its connections when it is down.
     pub inhibit: bool,
-    /// It is up while all of them say so.
+    /// Health checks. The server is up while all pass.
     pub checks: Vec<Check>,
 }
 
-/// Who serves when too few others can.
+/// Fallback server used without quorum.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Sorry {
-    /// Its address and port.
+    /// Address and port.
     pub address: SocketAddr,
-    /// How packets come to it.
+    /// Forwarding method.
     pub method: Method,
-    /// It keeps its connections when the others are back.
+    /// Whether it keeps its connections when quorum returns.
     pub inhibit: bool,
 }
 
-/// A program that is called, with its words, and as whom.
+/// A command line and the user to run it as.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Program {
     /// The program and its arguments.
@@ -104,64 +107,64 @@ pub struct Program {
     pub user: Option<User>,
 }
 
-/// As whom a program runs.
+/// Account that a script runs as.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct User {
-    /// Name of the user.
+    /// User name.
     pub name: String,
-    /// Name of the group; the user's own if not given.
+    /// Group name; defaults to the user's primary group.
     pub group: Option<String>,
 }
 
-/// What is asked, and when. Two that are equal are asked once.
+/// A health check and its schedule. Identical checks run only once.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Check {
-    /// What is asked.
+    /// Check type and its parameters.
     pub probe: Probe,
-    /// How often, and how often again.
+    /// Intervals and retries.
     pub times: Times,
-    /// Down until the first good answer.
+    /// Whether the server starts as down until the first success.
     pub alpha: bool,
-    /// Each bad answer is told, also those that change nothing.
+    /// Whether to log every failure, even one that changes no state.
     pub tell_all: bool,
 }
 
-/// The times of a check, in milliseconds.
+/// Schedule of a check. Durations are in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Times {
-    /// Pause between two checks.
+    /// Interval between checks.
     pub pause_ms: u64,
-    /// The first one comes within this time.
+    /// Maximum delay before the first check.
     pub warmup_ms: u64,
-    /// Bad answers that are forgiven, one after the other.
+    /// Number of consecutive failures tolerated.
     pub retries: u32,
-    /// Pause after such a one.
+    /// Delay before a retry.
     pub retry_pause_ms: u64,
 }
 
-/// What is asked.
+/// Type and parameters of a health check.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Probe {
-    /// A TCP connection stands.
+    /// A TCP connection succeeds.
     Tcp(Target),
-    /// Pages are as they shall be.
+    /// HTTP responses match the expectations.
     Http(Target, Pages),
-    /// The mail server greets.
+    /// The SMTP handshake succeeds.
     Smtp(Target, /* how we call ourselves */ String),
-    /// The name server answers.
+    /// A DNS query succeeds.
     Dns(Target, Question),
-    /// Nobody says that the port is closed, or there is an answer.
+    /// The UDP port is not reported closed, or a matching reply arrives.
     Udp(Target, Datagram),
-    /// It answers echo requests.
+    /// The server answers an ICMP echo request.
     Ping(Target),
-    /// A program ends well.
+    /// A script exits successfully.
     Program(Script),
-    /// The number in a file.
+    /// A number is read from a file.
     File(Number),
 }
 
 impl Probe {
-    /// The word that it is configured by.
+    /// Returns the configuration keyword.
     pub fn word(&self) -> &'static str {
         match self {
             Probe::Tcp(_) => "TCP_CHECK",
@@ -176,7 +179,7 @@ impl Probe {
         }
     }
 
-    /// How many questions it has, each asked on its own while a server comes back.
+    /// Returns the number of parts, which are checked one at a time while a server recovers.
     pub fn parts(&self) -> usize {
         match self {
             Probe::Http(_, pages) if !pages.fast_recovery => pages.urls.len(),
@@ -202,51 +205,51 @@ impl fmt::Display for Probe {
     }
 }
 
-/// Where a check connects to, and from where.
+/// Destination and source of a check's connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
-    /// Address and port.
+    /// Destination address and port.
     pub address: SocketAddr,
-    /// Address to come from.
+    /// Source address.
     pub from: Option<IpAddr>,
-    /// Port to come from; 0 is any.
+    /// Source port; 0 for any.
     pub from_port: u16,
-    /// Interface to leave by.
+    /// Outgoing interface.
     pub interface: Option<String>,
-    /// The mark on its packets.
+    /// Firewall mark for outgoing packets.
     pub mark: Option<u32>,
-    /// How long an answer may take.
+    /// Response timeout.
     pub timeout_ms: u64,
 }
 
-/// Pages of a web server.
+/// Parameters of an HTTP check.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pages {
-    /// Asked by TLS.
+    /// TLS options, for HTTPS.
     pub tls: Option<Tls>,
-    /// The protocol's version.
+    /// HTTP version.
     pub version: HttpVersion,
-    /// A server that comes back is asked for all of them at once.
+    /// Whether a recovering server is checked on all URLs at once.
     pub fast_recovery: bool,
-    /// All must be good.
+    /// URLs that must all pass.
     pub urls: Vec<Url>,
 }
 
-/// How TLS is spoken.
+/// TLS options of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tls {
-    /// The server is told the name that is meant.
+    /// Whether to send the server name (SNI).
     pub sni: bool,
-    /// Who we are, for servers that ask.
+    /// Client certificate, for servers that request one.
     pub identity: Option<Identity>,
 }
 
-/// Files by which a check says who it is.
+/// Client certificate files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The certificate, and those that it leads to.
+    /// Path of the certificate chain.
     pub certificate: String,
-    /// Its key; the same file if not given.
+    /// Path of the private key; defaults to the certificate file.
     pub key: String,
 }
 
@@ -255,39 +258,39 @@ pub struct Identity {
 pub enum HttpVersion {
     /// 1.0.
     V10,
-    /// 1.0, and the server is asked to close.
+    /// 1.0 with `Connection: close`.
     V10Close,
     /// 1.1.
     V11,
 }
 
-/// One page, and what it shall be.
+/// One URL and its expected response.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Url {
     /// Path and query.
     pub path: String,
-    /// The host that is asked for; the address if not given.
+    /// `Host` header; defaults to the server address.
     pub host: Option<String>,
-    /// Good statuses, from and to.
+    /// Accepted status codes, as inclusive ranges.
     pub statuses: Vec<(u16, u16)>,
-    /// MD5 of the page.
+    /// Expected MD5 digest of the body.
     pub digest: Option<[u8; 16]>,
-    /// What must be in it, or must not.
+    /// Pattern that must, or must not, match the body.
     pub pattern: Option<Pattern>,
 }
 
-/// An expression that a page is searched for.
+/// Regular expression applied to a response body.
 #[derive(Debug, Clone)]
 pub struct Pattern {
-    /// As written, with its options.
+    /// Source text, including flags.
     pub text: String,
-    /// Ready for use.
+    /// Compiled expression.
     pub regex: regex::bytes::Regex,
-    /// It must not be found.
+    /// Whether the pattern must not match.
     pub absent: bool,
-    /// Bytes of the page where it may begin: from.
+    /// Minimum byte offset at which a match may start.
     pub from: usize,
-    /// To.
+    /// Maximum byte offset at which a match may start.
     pub to: Option<usize>,
 }
 
@@ -298,50 +301,51 @@ impl PartialEq for Pattern {
     }
 }
 
-/// A question to a name server.
+/// A DNS query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Question {
-    /// The type's number.
+    /// Numeric record type.
     pub kind: u16,
-    /// The name.
+    /// Domain name.
     pub name: String,
 }
 
-/// What is sent by UDP, and what shall come.
+/// Payload and expected reply of a UDP check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Datagram {
-    /// What is sent; anything if not given.
+    /// Payload; arbitrary if not given.
     pub payload: Option<Vec<u8>>,
-    /// An answer must come.
+    /// Required reply.
     pub reply: Option<Reply>,
 }
 
-/// An answer by UDP.
+/// Expected UDP reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reply {
-    /// Its half bytes; `None` is any.
+    /// Expected nibbles; `None` matches any.
     pub digits: Vec<Option<u8>>,
-    /// Shortest and longest.
+    /// Minimum and maximum length.
     pub length: (usize, usize),
 }
 
-/// A program that checks.
+/// A check script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Script {
-    /// Which one, and as whom.
+    /// Command line and user.
     pub program: Program,
-    /// When it is killed.
+    /// Timeout after which the script is killed.
     pub timeout_ms: u64,
-    /// Its exit status sets the weight of the server, which is this one as configured.
+    /// Configured server weight, if the exit status sets the weight (`misc_dynamic`).
     pub weight: Option<u32>,
 }
 
-/// The number in a file.
+/// Parameters of a `FILE_CHECK`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Number {
-    /// The file.
+    /// Path of the file.
     pub path: String,
-    /// So many times the number is added to the server's weight. Without it any number but 0 is bad.
+    /// The number times this factor is added to the server's weight. If `None`, any nonzero number
+    /// fails the check.
     pub factor: Option<i64>,
 }
 

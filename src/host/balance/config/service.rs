@@ -1,7 +1,7 @@
-//! The words of a virtual server and of the real servers in it. // spec keepalived §4.1, §4.4
+//! Parser for a virtual server and its real servers. // spec keepalived §4.1, §4.4
 //!
-//! What a virtual server says holds for its real servers, and theirs for their checks, wherever the line stands. So the lines of a
-//! block are read first, and the blocks in it then.
+//! Real servers inherit the virtual server's settings, and checks inherit the real server's,
+//! regardless of line order. A block's plain lines are therefore parsed before its nested blocks.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -77,7 +77,7 @@ const SERVER_WORDS: &[&str] = &[
     "FILE_CHECK",
 ];
 
-/// What a block says for all in it.
+/// Settings that nested blocks inherit.
 #[derive(Debug, Clone)]
 pub(super) struct Defaults {
     pub(super) connect_timeout_ms: u64,
@@ -106,7 +106,7 @@ impl Defaults {
         }
     }
 
-    /// Reads a line if it is one that can stand in each block.
+    /// Parses a line if its keyword is valid in every block.
     pub(super) fn read(&mut self, item: &Item) -> Read<bool> {
         match item.words[0].as_str() {
             "connect_timeout" => self.connect_timeout_ms = values::millis(item, 1)?,
@@ -115,7 +115,7 @@ impl Defaults {
             }
             "delay_before_retry" => self.retry_pause_ms = Some(values::millis(item, 0)?),
             "warmup" => self.warmup_ms = Some(values::millis(item, 0)?),
-            // A loop without a pause would ask a server as fast as it answers.
+            // Without a minimum interval, checks would run back to back.
             "delay_loop" => self.pause_ms = values::millis(item, 10)?,
             "alpha" => self.alpha = values::switch(item)?,
             "virtualhost" => self.host = Some(values::word(item, "www.example.com")?.to_owned()),
@@ -125,10 +125,10 @@ impl Defaults {
     }
 }
 
-/// Reads the parameters `address` and `config` of a virtual server.
+/// Parses the parameters `address` and `config` of a virtual server.
 ///
 /// # Errors
-/// Names the word and the line that are wrong, and what would be right.
+/// Returns the invalid keyword, its line and a hint.
 pub fn read(address: &str, config: &str) -> Result<Service, Broken> {
     let items = read_parameter("config", config)?;
     let mut defaults = Defaults::new();
@@ -201,7 +201,7 @@ pub fn read(address: &str, config: &str) -> Result<Service, Broken> {
     Ok(service)
 }
 
-/// What is known only when all lines are read.
+/// Settings that can only be resolved after all lines are parsed.
 #[derive(Default)]
 struct Lines<'i> {
     reals: Vec<&'i Item>,
@@ -231,7 +231,7 @@ impl Lines<'_> {
                 format!("write a length up to {longest}"),
             ));
         }
-        // Its other words alone mean it, too.
+        // Any persistence keyword enables persistence.
         let is_on =
             self.persistent_s.is_some() || self.granularity.is_some() || self.engine.is_some();
         Ok(is_on.then(|| Persistence {
@@ -369,7 +369,7 @@ fn server(item: &Item, defaults: &Defaults, service: &mut Service) -> Read<Real>
     Ok(real)
 }
 
-/// IPVS counts weights up to 65535.
+/// Parses a weight. IPVS allows at most 65535.
 fn weight(item: &Item) -> Read<u32> {
     let weight: u32 = values::number(item, "1")?;
     match weight {
@@ -440,7 +440,7 @@ fn protocol(item: &Item) -> Read<Protocol> {
     }
 }
 
-/// A mask, or a length.
+/// Parses a netmask or prefix length.
 fn granularity(item: &Item) -> Read<u8> {
     let text = values::word(item, "255.255.255.0")?;
     let from_mask = text.parse::<std::net::Ipv4Addr>().ok().map(u32::from);
@@ -461,7 +461,7 @@ fn granularity(item: &Item) -> Read<u8> {
         })
 }
 
-/// `ADDRESS PORT`, `fwmark N`, several with commas.
+/// Parses a comma-separated list of `ADDRESS PORT` or `fwmark N`.
 fn fronts(text: &str, marks_are_v6: bool) -> Read<Vec<Front>> {
     let place = Place::new("address", 1);
     let bad = |what: String, cure: &str| Broken::at(&place, what).cure(cure);
@@ -524,7 +524,7 @@ fn fronts(text: &str, marks_are_v6: bool) -> Read<Vec<Front>> {
     }
 }
 
-/// Rules over all lines.
+/// Validates constraints that span several lines.
 fn whole(service: &Service) -> Read<()> {
     let bad = |word: &str, what: String, cure: &str| {
         Err(Broken::new("config", 1, format!("{word}: {what}")).cure(cure))

@@ -22,7 +22,7 @@ fn why(config: &str) -> String {
 }
 
 #[test]
-fn the_example_of_the_manual() {
+fn parses_example_from_manual() {
     let service = service(
         "protocol TCP; lvs_sched wrr; lvs_method NAT; delay_loop 2; quorum 2; sorry_server 10.0.3.1 80; \
          real_server 10.0.1.1 80 { weight 3; HTTP_GET { url { path /health; status_code 200 } } }; \
@@ -63,7 +63,7 @@ fn the_example_of_the_manual() {
 }
 
 #[test]
-fn what_is_said_for_all_holds_wherever_it_stands() {
+fn settings_are_inherited_regardless_of_order() {
     let service = service(
         "real_server 10.0.1.1 80 { retry 4; TCP_CHECK { delay_loop 0.5 }; TCP_CHECK { }; inhibit_on_failure off };\
          real_server 10.0.2.1 80 { DNS_CHECK { } ; MISC_CHECK { misc_path /bin/true } };\
@@ -101,7 +101,7 @@ fn what_is_said_for_all_holds_wherever_it_stands() {
 }
 
 #[test]
-fn each_word_of_a_virtual_server_is_known() {
+fn parses_all_virtual_server_keywords() {
     let service = service(
         "protocol SCTP; lvs_sched mh; mh-port; mh-fallback; flag-3; lvs_method TUN type gue port 6080 csum;\
          persistence_timeout 60; persistence_granularity 255.255.255.0; persistence_engine sip; warmup 0; retry 2;\
@@ -146,7 +146,7 @@ fn each_word_of_a_virtual_server_is_known() {
 }
 
 #[test]
-fn each_word_of_a_check_is_known() {
+fn parses_all_check_keywords() {
     let tls = check(
         "SSL_GET { enable_sni; http_protocol 1.1; fast_recovery; bindto 10.0.1.9; bind_if eth0; bind_port 99; fwmark 3;\
          connect_ip 10.0.1.7; connect_port 443; log_all_failures; nb_get_retry 5;\
@@ -214,7 +214,7 @@ fn each_word_of_a_check_is_known() {
 }
 
 #[test]
-fn what_is_wrong_names_word_line_and_cure() {
+fn errors_give_keyword_line_and_hint() {
     let real = "real_server 10.0.1.1 80 { }";
     let cases = [
         (
@@ -282,9 +282,9 @@ fn what_is_wrong_names_word_line_and_cure() {
     assert!(read("fwmark 7, 192.0.2.1:80", real).is_ok());
 }
 
-/// Whatever is typed wrongly ends in words, never in a panic.
+/// Any typo yields an error message, never a panic.
 #[test]
-fn each_typing_error_is_survived() {
+fn typos_never_panic() {
     let text = "protocol TCP; persistence_granularity 255.255.255.0; quorum_up \"/bin/up 'a'\" nobody; sorry_server 10.0.3.1 80; \
                 real_server 10.0.1.1 80 { weight 3; HTTP_GET { url { digest 9b3a0c85a887a256d6939da88aabd8cd; regex \"a(b)\"; \
                 status_code 200-299 } } UDP_CHECK { payload Ab12f; require_reply 1x } MISC_CHECK { misc_path \"/bin/x\" } }";

@@ -1,4 +1,4 @@
-//! Single values of a line, each with an error that says what would be right.
+//! Parsers for the values on a line. Each error includes a hint.
 
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
@@ -10,13 +10,13 @@ use crate::language::meant;
 
 pub(super) type Read<T> = Result<T, Broken>;
 
-/// A line is wrong. The word in front is the line's first.
+/// Builds an error for a line, prefixed with its keyword.
 pub(super) fn wrong(item: &Item, what: impl std::fmt::Display, cure: impl Into<String>) -> Broken {
     let word = item.words.first().map_or("{", String::as_str);
     Broken::at(&item.at, format!("{word}: {what}")).cure(cure)
 }
 
-/// A word that nobody knows here.
+/// Builds the error for an unknown keyword.
 pub(super) fn unknown(item: &Item, block: &str, known: &[&str]) -> Broken {
     let word = item.words.first().map_or("", String::as_str);
     let cure = match meant(word, known.iter().copied()) {
@@ -33,12 +33,12 @@ pub(super) fn unknown(item: &Item, block: &str, known: &[&str]) -> Broken {
     .cure(cure)
 }
 
-/// The words behind the first.
+/// Returns the arguments after the keyword.
 pub(super) fn rest(item: &Item) -> &[String] {
     item.words.get(1..).unwrap_or_default()
 }
 
-/// The only word behind the first.
+/// Returns the single argument after the keyword.
 pub(super) fn word<'i>(item: &'i Item, example: &str) -> Read<&'i str> {
     match rest(item) {
         [one] => Ok(one),
@@ -55,7 +55,7 @@ pub(super) fn word<'i>(item: &'i Item, example: &str) -> Read<&'i str> {
     }
 }
 
-/// A number.
+/// Parses a number.
 pub(super) fn number<T: FromStr>(item: &Item, example: &str) -> Read<T> {
     let text = word(item, example)?;
     text.parse().map_err(|_| {
@@ -67,11 +67,11 @@ pub(super) fn number<T: FromStr>(item: &Item, example: &str) -> Read<T> {
     })
 }
 
-/// Seconds, also parts of them, as milliseconds.
+/// Parses seconds, possibly fractional, into milliseconds.
 pub(super) fn millis(item: &Item, least_ms: u64) -> Read<u64> {
     let text = word(item, "2")?;
     let seconds: Option<f64> = text.parse().ok();
-    // A day is more than anybody waits, and keeps sums far from their bound.
+    // One day is ample and keeps sums far from overflow.
     let ms = seconds
         .filter(|s| (0.0..=86_400.0).contains(s))
         .map(|s| (s * 1000.0).round() as u64);
@@ -85,7 +85,7 @@ pub(super) fn millis(item: &Item, least_ms: u64) -> Read<u64> {
     })
 }
 
-/// On or off; the bare word is on.
+/// Parses a boolean. A keyword without a value means on.
 pub(super) fn switch(item: &Item) -> Read<bool> {
     let Some(text) = rest(item).first() else {
         return Ok(true);
@@ -101,7 +101,7 @@ pub(super) fn switch(item: &Item) -> Read<bool> {
     }
 }
 
-/// An address. Names are refused: a check must not hang on a resolver.
+/// Parses an IP address. Host names are rejected so that a check cannot hang on DNS.
 pub(super) fn ip(item: &Item, text: &str) -> Read<IpAddr> {
     text.parse().map_err(|_| {
         wrong(
@@ -112,7 +112,7 @@ pub(super) fn ip(item: &Item, text: &str) -> Read<IpAddr> {
     })
 }
 
-/// A port.
+/// Parses a port.
 pub(super) fn port(item: &Item, text: &str) -> Read<u16> {
     text.parse().map_err(|_| {
         wrong(
@@ -123,7 +123,7 @@ pub(super) fn port(item: &Item, text: &str) -> Read<u16> {
     })
 }
 
-/// `ADDRESS [PORT]`.
+/// Parses `ADDRESS [PORT]`.
 pub(super) fn socket(item: &Item) -> Read<SocketAddr> {
     match rest(item) {
         [address] => Ok(SocketAddr::new(ip(item, address)?, 0)),
@@ -141,7 +141,7 @@ pub(super) fn socket(item: &Item) -> Read<SocketAddr> {
     }
 }
 
-/// `NAT`, `DR`, `TUN ...`.
+/// Parses a forwarding method: `NAT`, `DR` or `TUN ...`.
 pub(super) fn method(item: &Item) -> Read<Method> {
     let words: Vec<&str> = rest(item).iter().map(String::as_str).collect();
     let sum = |word: Option<&&str>| match word {
@@ -176,7 +176,7 @@ pub(super) fn method(item: &Item) -> Read<Method> {
     }
 }
 
-/// A program in quotes, then user and group.
+/// Parses a quoted command line with an optional user and group.
 pub(super) fn program(item: &Item) -> Read<Program> {
     let (text, user) = match rest(item) {
         [text] => (text, None),
@@ -219,7 +219,7 @@ pub(super) fn program(item: &Item) -> Read<Program> {
     }
 }
 
-/// Words at blanks; quotes keep blanks. No shell reads it.
+/// Splits at whitespace outside quotes. No shell is involved.
 fn split(text: &str) -> Option<Vec<String>> {
     let mut words: Vec<String> = Vec::new();
     let mut open: Option<String> = None;
@@ -240,7 +240,8 @@ fn split(text: &str) -> Option<Vec<String>> {
     quote.is_none().then_some(words)
 }
 
-/// Hexadecimal text in keepalived's free form: blanks separate, and a single digit between them is a byte. `x` is any digit.
+/// Parses keepalived's free-form hex: spaces separate groups, a lone digit is a byte, and `x`
+/// matches any digit.
 pub(super) fn digits(item: &Item, words: &[String]) -> Read<Vec<Option<u8>>> {
     let mut found = Vec::new();
     for word in words {
@@ -258,7 +259,7 @@ pub(super) fn digits(item: &Item, words: &[String]) -> Read<Vec<Option<u8>>> {
                 }
             }
         }
-        // Of an odd number the last one is a byte of its own: ab12f is ab 12 0f.
+        // With an odd digit count, the last digit is its own byte: ab12f is ab 12 0f.
         if (found.len() - begin) % 2 == 1 {
             found.insert(found.len() - 1, Some(0));
         }

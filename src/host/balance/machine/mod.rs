@@ -1,11 +1,15 @@
-//! All virtual servers of a node, and when whom to ask: from answers of checks to tables for the kernel.
-//! Enters: what virtual servers shall be, answers, addresses of this machine, and the time.
-//! Leaves: questions, tables, programs to call, and what the cluster is told.
-//! May touch: nothing; pure.
+//! State machine for all virtual servers of a node: schedules health checks and turns their results
+//! into kernel tables.
+//!
+//! Inputs: virtual server configurations, check results, local addresses and the time.
+//!
+//! Outputs: checks to run, tables, scripts to run and status for the cluster.
+//!
+//! Side effects: none; pure.
 //!
 //! ```text
-//!   answers -> pulse (tries, pauses) -> pool (who is up, quorum) -> table
-//!              one for all equal checks   one for each virtual server
+//!   results -> pulse (retries, intervals) -> pool (server health, quorum) -> table
+//!              shared by identical checks    one per virtual server
 //! ```
 
 mod pool;
@@ -24,136 +28,136 @@ use super::picture::Picture;
 use super::table::Table;
 use crate::clock::Mono;
 
-/// Number of a check that is asked.
+/// ID of a scheduled check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CheckId(pub u64);
 
-/// What happened.
+/// Input to the state machine.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
-    /// A virtual server shall be, or shall be different from now on.
+    /// A virtual server was added or reconfigured.
     Wanted {
-        /// Its resource.
+        /// Resource name.
         name: String,
-        /// What it shall be.
+        /// New configuration.
         service: Arc<Service>,
         /// Servers that get no new connections.
         drained: Vec<SocketAddr>,
-        /// What a process before this one knew of it.
+        /// State saved by the previous process.
         known: Option<Known>,
     },
-    /// It shall be no more.
+    /// A virtual server was removed.
     Unwanted {
-        /// Its resource.
+        /// Resource name.
         name: String,
     },
-    /// A check has its answer.
+    /// A check completed.
     Answered {
-        /// Which one.
+        /// ID of the check.
         check: CheckId,
-        /// What came.
+        /// Result of the check.
         answer: Answer,
     },
-    /// The addresses of this machine.
+    /// The local addresses changed.
     Addresses(Vec<Address>),
-    /// The time came that [`Machine::wake`] said.
+    /// The deadline returned by [`Machine::wake`] has passed.
     Woke,
 }
 
-/// An address of this machine.
+/// A local address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Address {
-    /// It.
+    /// The IP address.
     pub ip: IpAddr,
-    /// Only this machine knows that it has it.
+    /// Whether it is on the loopback interface.
     pub is_on_loopback: bool,
-    /// It is on an interface where nobody is asked for it: `lo`, a dummy, a tunnel.
+    /// Whether it is on an interface without ARP or NDP: `lo`, a dummy or a tunnel.
     pub is_silent: bool,
 }
 
-/// What came of a question.
+/// Result of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// All is well, and the weight of the server changes by so much.
+    /// The check passed, with this adjustment to the server's weight.
     Good(i64),
-    /// It is not, for this reason.
+    /// The check failed for this reason.
     Bad(String),
 }
 
-/// What is kept of a virtual server from one process to the next.
+/// Virtual server state that persists across process restarts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Known {
     /// Servers that were up.
     pub up: Vec<SocketAddr>,
     /// Servers that were down.
     pub down: Vec<SocketAddr>,
-    /// Whether there was a quorum.
+    /// Whether it had quorum.
     pub quorum: bool,
-    /// By how much checks changed the weight of their server.
+    /// Weight adjustment made by each check.
     #[serde(default)]
     pub changes: BTreeMap<String, i64>,
 }
 
-/// Which questions of a check are asked.
+/// Which parts of a check to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// All.
+    /// All parts.
     All,
-    /// This one.
+    /// The part with this index.
     One(usize),
 }
 
-/// What shall be done.
+/// Output of the state machine.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Ask a server.
+    /// Run a check.
     Ask {
-        /// For the answer.
+        /// ID under which to report the result.
         check: CheckId,
-        /// What to ask.
+        /// The check to run.
         what: Arc<Check>,
-        /// Which part of it.
+        /// Which parts to run.
         part: Part,
     },
-    /// Nobody waits for this answer any more.
+    /// Cancel a check whose result is no longer needed.
     Forget(CheckId),
-    /// The kernel shall have this table for a virtual server, or shall have it no more.
+    /// Install or remove the kernel table of a virtual server.
     Table {
-        /// The table; its name is that of the resource.
+        /// The table, named after the resource.
         table: Table,
-        /// It shall be there.
+        /// Whether to install it rather than remove it.
         is_wanted: bool,
     },
-    /// Call a program, after all that were named before for the same virtual server.
+    /// Run a script, after all earlier ones of the same virtual server.
     Call {
-        /// Its resource.
+        /// Resource name.
         name: String,
-        /// The program.
+        /// The script.
         program: Program,
     },
-    /// Tell whoever reads these named pipes, in the same order as programs.
+    /// Write a line to FIFOs, in order with the scripts.
     Write {
-        /// Its resource.
+        /// Resource name.
         name: String,
-        /// The pipes.
+        /// Paths of the FIFOs.
         pipes: Vec<String>,
-        /// The line.
+        /// The line to write.
         line: String,
     },
-    /// The cluster shall know, and so shall the next process.
+    /// Publish the status to the cluster and save it for the next process.
     Tell {
-        /// Its resource.
+        /// Resource name.
         name: String,
-        /// There is a quorum.
+        /// Whether the virtual server has quorum.
         quorum: bool,
-        /// Each server with its weight, or with what is wrong with it.
+        /// Each server with its weight or failed check.
         servers: String,
-        /// For the next process.
+        /// State to save for the next process.
         known: Known,
-        /// All that people want to know.
+        /// Detailed status for operators.
         picture: Picture,
     },
-    /// For the log.
+    /// Log a message.
     Note(String),
 }
 
@@ -162,16 +166,16 @@ pub enum Effect {
 pub struct Machine {
     pools: BTreeMap<String, Pool>,
     pulses: BTreeMap<CheckId, Pulse>,
-    /// Whose check each is.
+    /// Virtual servers that use each check.
     users: BTreeMap<CheckId, Vec<String>>,
-    /// When each is asked next, unless its answer is awaited.
+    /// Next run time of each check that is not in progress.
     turns: BTreeSet<(Mono, CheckId)>,
     addresses: Vec<Address>,
     last: u64,
 }
 
 impl Machine {
-    /// What follows from an event.
+    /// Handles one event.
     pub fn step(&mut self, now: Mono, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Wanted {
@@ -204,17 +208,18 @@ impl Machine {
         self.ask(now, effects);
     }
 
-    /// When it must be woken, if nothing happens before.
+    /// Returns the next timer deadline.
     pub fn wake(&self) -> Option<Mono> {
         self.turns.first().map(|(due, _)| *due)
     }
 
-    /// Whether this machine has the address of a virtual server, and others know it. None where a mark does not tell.
+    /// Whether this host holds the virtual address on an externally reachable interface. `None` if
+    /// a firewall mark leaves that unknown.
     pub fn has_address(&self, name: &str) -> Option<bool> {
         self.pools.get(name)?.has_address(&self.addresses)
     }
 
-    /// Virtual servers that there are.
+    /// Returns the names of all virtual servers.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.pools.keys().map(String::as_str)
     }
@@ -254,16 +259,16 @@ impl Machine {
         self.pools.insert(name.to_owned(), pool);
     }
 
-    /// Who was suspended until now knows only what was true then.
+    /// Reruns the checks of resumed virtual servers, whose results are stale.
     fn resume(&mut self, now: Mono, before: &[Address]) {
         let resumes =
             |pool: &&Pool| pool.is_suspended(before) && !pool.is_suspended(&self.addresses);
         let pools = self.pools.values().filter(resumes);
         let checks: BTreeSet<CheckId> = pools.flat_map(Pool::checks).collect();
-        // One after the other, or all of a thousand would be asked at the same moment from now on.
+        // Stagger the checks, or they would all run at the same moment from now on.
         for (wait_ms, id) in (0..).zip(checks) {
             let soon = now.plus(wait_ms);
-            // One that is being asked answers soon.
+            // A check in progress needs no rescheduling.
             if let Some(pulse) = self.pulses.get_mut(&id)
                 && let Some(due) = pulse.due()
             {
@@ -274,7 +279,7 @@ impl Machine {
         }
     }
 
-    /// The check with these words: the one that there is, or a new one.
+    /// Returns the ID of an identical existing check, or creates one.
     fn pulse(&mut self, now: Mono, check: &Check, was_up: Option<bool>, change: i64) -> CheckId {
         let there = self.pulses.iter().find(|(_, pulse)| *pulse.check == *check);
         if let Some((id, _)) = there {
@@ -314,13 +319,13 @@ impl Machine {
         }
     }
 
-    /// Checks that nobody needs any more are gone.
+    /// Drops unused checks.
     fn forget(&mut self, effects: &mut Vec<Effect>) {
         self.users.clear();
         for (name, pool) in &self.pools {
             for check in pool.checks() {
                 let users = self.users.entry(check).or_default();
-                // Two of its servers may be asked the same.
+                // Two servers of one pool may share a check.
                 if users.last() != Some(name) {
                     users.push(name.clone());
                 }
@@ -337,7 +342,7 @@ impl Machine {
         });
     }
 
-    /// Whoever's time has come is asked, unless all who want to know it are suspended.
+    /// Starts the checks that are due, unless all their virtual servers are suspended.
     fn ask(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let later = self.turns.split_off(&(now.plus(1), CheckId(0)));
         for (_, id) in std::mem::replace(&mut self.turns, later) {
@@ -361,7 +366,7 @@ impl Machine {
     }
 }
 
-/// By what a check's change of a weight is known to the next process.
+/// Returns the key under which a check's weight adjustment is persisted.
 fn change_name(server: &SocketAddr, check: &Check) -> String {
     format!("{server} {}", check.probe)
 }

@@ -1,4 +1,5 @@
-//! One virtual server: who is up, whether that is a quorum, and the table that follows. // spec keepalived §4.6
+//! State of one virtual server: real server health, quorum and the resulting table. // spec
+//! keepalived §4.6
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -12,7 +13,7 @@ use crate::balance::config::{Real, Service};
 use crate::balance::picture::{self, Picture, Trouble};
 use crate::balance::table::{Front, Method, Server, Table};
 
-/// The greatest weight that the kernel counts with.
+/// Maximum weight supported by the kernel.
 const HEAVIEST: i64 = 65_535;
 
 #[derive(Debug)]
@@ -22,9 +23,9 @@ pub(super) struct Pool {
     /// In the order of `service.servers`.
     states: Vec<State>,
     quorum: bool,
-    /// Nothing was said of it yet, by no process.
+    /// Whether no process has reported on this virtual server yet.
     is_new: bool,
-    /// What was last said, so that it is said once.
+    /// Last emitted values, to suppress duplicates.
     table: Option<(Table, bool)>,
     told: Option<(bool, String, Known, Picture)>,
 }
@@ -35,9 +36,9 @@ struct State {
     checks: Vec<CheckId>,
     is_up: bool,
     weight: u32,
-    /// By how much each check changed the weight.
+    /// Weight adjustment made by each check.
     changes: BTreeMap<String, i64>,
-    /// The check that says that it is down, and why.
+    /// The failed check and its reason.
     trouble: Option<(&'static str, String)>,
 }
 
@@ -71,13 +72,13 @@ impl Pool {
         }
     }
 
-    /// Whose answers it wants.
+    /// Returns the checks that this pool depends on.
     pub(super) fn checks(&self) -> impl Iterator<Item = CheckId> {
         let all = self.states.iter().flat_map(|state| &state.checks);
         all.copied()
     }
 
-    /// What the next words, or the next process, begin with.
+    /// Returns the state to carry over to a new configuration or process.
     pub(super) fn known(&self) -> Known {
         let (up, down): (Vec<_>, Vec<_>) = self
             .service
@@ -99,7 +100,7 @@ impl Pool {
         }
     }
 
-    /// Looks at all checks again, and says what is different from before.
+    /// Reevaluates all check results and emits effects for any changes.
     pub(super) fn settle(
         &mut self,
         name: &str,
@@ -108,7 +109,7 @@ impl Pool {
         effects: &mut Vec<Effect>,
     ) {
         let service = Arc::clone(&self.service);
-        // Who serves from the begin on did not come up: keepalived calls nobody for it, either.
+        // The initial state is not a transition; keepalived runs no script for it either.
         let is_news = !self.is_new;
         self.is_new = false;
         for (real, state) in service.servers.iter().zip(&mut self.states) {
@@ -137,7 +138,7 @@ impl Pool {
             all_changed(name, &service, self.quorum, effects);
         }
         let wanted = (self.wanted(name), !self.is_withheld(addresses));
-        // How it would be does not matter while it is not wanted.
+        // The contents of an unwanted table do not matter.
         let is_same = |last: &(Table, bool)| *last == wanted || !last.1 && !wanted.1;
         if !self.table.as_ref().is_some_and(is_same) {
             effects.push(Effect::Table {
@@ -159,7 +160,7 @@ impl Pool {
         }
     }
 
-    /// Its end. With `omega` the programs hear of it.
+    /// Shuts the virtual server down. With `omega`, runs the down scripts.
     pub(super) fn end(&self, name: &str, effects: &mut Vec<Effect>) {
         if self.service.omega {
             let servers = self.service.servers.iter().zip(&self.states);
@@ -176,18 +177,18 @@ impl Pool {
         });
     }
 
-    /// `ha_suspend`: who does not have the address need not know who is well.
+    /// Whether checks are suspended by `ha_suspend` because this node lacks the address.
     pub(super) fn is_suspended(&self, addresses: &[Address]) -> bool {
         let is_here = self.is_on(addresses, |here| !here.is_on_loopback);
         self.service.suspend && is_here == Some(false)
     }
 
-    /// Whether clients come to this machine; none where a mark does not tell.
+    /// Whether client traffic arrives at this host. `None` if a firewall mark leaves that unknown.
     pub(super) fn has_address(&self, addresses: &[Address]) -> Option<bool> {
         self.is_on(addresses, |here| !here.is_silent)
     }
 
-    /// Whether one of the virtual addresses is on an interface that counts.
+    /// Whether a virtual address is on an interface that satisfies `counts`.
     fn is_on(&self, addresses: &[Address], counts: impl Fn(&Address) -> bool) -> Option<bool> {
         let is_here = |front: &Front| match front {
             Front::Address(ip, _) => Some(addresses.iter().any(|it| it.ip == *ip && counts(it))),
@@ -200,8 +201,9 @@ impl Pool {
         }
     }
 
-    /// Where packets keep the virtual address, a machine that is one of the real servers gets them from whoever directs now. A
-    /// table of its own would send them on. // spec keepalived §9.3
+    /// Whether to withhold the table. With DR or TUN, packets keep the virtual address, so a
+    /// standby director that is also a real server would forward them again if it had its own
+    /// table. // spec keepalived §9.3
     fn is_withheld(&self, addresses: &[Address]) -> bool {
         let is_own = |real: &Real| {
             real.method != Method::Nat && addresses.iter().any(|here| here.ip == real.address.ip())
@@ -228,7 +230,7 @@ impl Pool {
     fn wanted(&self, name: &str) -> Table {
         let service = &self.service;
         let sorry = service.sorry.as_ref();
-        // Whoever takes over is alone, but for connections that others may keep.
+        // The sorry server replaces all others, which may only keep existing connections.
         let is_replaced = !self.quorum && sorry.is_some();
         let mut servers = Vec::new();
         for (real, state) in service.servers.iter().zip(&self.states) {
@@ -250,7 +252,7 @@ impl Pool {
         if let Some(sorry) = sorry.filter(|sorry| is_replaced || sorry.inhibit) {
             let (ip, port) = (sorry.address.ip(), sorry.address.port());
             let weight = u32::from(is_replaced);
-            // It may be one of the others, too.
+            // The sorry server may also be a real server.
             match servers
                 .iter_mut()
                 .find(|server| (server.ip, server.port) == (ip, port))
@@ -279,7 +281,7 @@ impl Pool {
         }
     }
 
-    /// `10.0.1.1:80=3 10.0.2.1:80=down:TCP_CHECK`
+    /// Formats the server list: `10.0.1.1:80=3 10.0.2.1:80=down:TCP_CHECK`.
     fn text(&self) -> String {
         let mut text = String::new();
         for (real, state) in self.service.servers.iter().zip(&self.states) {
@@ -297,7 +299,7 @@ impl Pool {
         text
     }
 
-    /// The same with all that people want to know.
+    /// Returns the detailed status for operators.
     fn picture(&self) -> Picture {
         let servers = self.service.servers.iter().zip(&self.states);
         let servers = servers.map(|(real, state)| {
@@ -327,7 +329,8 @@ impl Pool {
 }
 
 impl State {
-    /// Up while all checks say so; each may change the weight.
+    /// Updates health and weight. The server is up while all checks pass; each may adjust the
+    /// weight.
     fn judge(&mut self, real: &Real, pulses: &BTreeMap<CheckId, Pulse>) {
         self.trouble = None;
         self.changes.clear();

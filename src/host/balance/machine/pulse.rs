@@ -1,4 +1,4 @@
-//! One check over time: when it is asked, how often again, and what its answers mean together.
+//! Schedule and state of one check: intervals, retries and the resulting verdict.
 //!
 //! ```text
 //!   good    pause    bad  retry pause  bad        pause    good
@@ -12,14 +12,14 @@ use super::{Answer, Part};
 use crate::balance::config::Check;
 use crate::clock::Mono;
 
-/// What is known of a server by one check.
+/// Health of a server according to one check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Never asked: as good as good, or with `alpha` as good as bad.
+    /// Not checked yet: treated as healthy, or as unhealthy with `alpha`.
     Unknown,
-    /// Well, with a change of the server's weight.
+    /// Healthy, with a weight adjustment.
     Good(i64),
-    /// Not well.
+    /// Unhealthy.
     Bad(String),
 }
 
@@ -27,19 +27,19 @@ pub(super) enum Verdict {
 pub(super) struct Pulse {
     pub(super) check: Arc<Check>,
     pub(super) verdict: Verdict,
-    /// Bad answers in a row that were forgiven.
+    /// Consecutive failures tolerated so far.
     forgiven: u32,
-    /// Questions that a server on its way back has answered well.
+    /// Number of parts that a recovering server has passed.
     passed: usize,
-    /// When it is asked next; none while an answer is awaited.
+    /// Next run time; `None` while the check is in progress.
     due: Option<Mono>,
 }
 
 impl Pulse {
-    /// A check that was not there before. Its number scatters the first questions. `was` is what another process found: good, with
-    /// a change of the weight, or bad.
+    /// Creates a check. `number` staggers the first run. `was` is the previous process's result:
+    /// healthy with a weight adjustment, or unhealthy.
     pub(super) fn new(now: Mono, check: Check, number: u64, was: Option<Option<i64>>) -> Self {
-        // Multiplied by the golden ratio, numbers in a row spread evenly, however many there are.
+        // Fibonacci hashing spreads any number of consecutive values evenly.
         let scattered = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
         let wait_ms = match was {
             Some(None) => 0,
@@ -62,17 +62,17 @@ impl Pulse {
         self.due
     }
 
-    /// Nobody wants to know it now.
+    /// Skips this run.
     pub(super) fn skip(&mut self, now: Mono) {
         self.due = Some(now.plus(self.check.times.pause_ms));
     }
 
-    /// It is to be asked then, and not when its pause is over.
+    /// Moves the next run forward to `due`.
     pub(super) fn hurry(&mut self, due: Mono) {
         self.due = Some(due);
     }
 
-    /// It is asked now: who is well all at once, who comes back one after the other.
+    /// Starts a run: all parts for a healthy server, one at a time for a recovering one.
     pub(super) fn begin(&mut self) -> Part {
         self.due = None;
         match self.comes_back() && self.check.probe.parts() > 1 {
@@ -81,7 +81,7 @@ impl Pulse {
         }
     }
 
-    /// Whether the server is down as far as this check knows.
+    /// Whether this check considers the server down.
     pub(super) fn comes_back(&self) -> bool {
         match self.verdict {
             Verdict::Unknown => self.check.alpha,
@@ -90,7 +90,7 @@ impl Pulse {
         }
     }
 
-    /// Takes an answer. Returns whether it changes anything.
+    /// Records a result. Returns whether the verdict changed.
     pub(super) fn answered(&mut self, now: Mono, answer: Answer) -> bool {
         let times = self.check.times;
         self.due = Some(now.plus(times.pause_ms));

@@ -1,4 +1,5 @@
-//! Events in, what is done out, as text: `10.0.1.1=3` is a server in the table with its weight.
+//! Tests of the state machine, with effects rendered as text: `10.0.1.1=3` is a server in the table
+//! and its weight.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use crate::clock::Mono;
 struct World {
     machine: Machine,
     now: Mono,
-    /// Who answers badly.
+    /// Servers whose checks fail.
     bad: Vec<&'static str>,
     change: i64,
     asked: Vec<(u64, String)>,
@@ -42,7 +43,7 @@ impl World {
         });
     }
 
-    /// Each question is answered at once.
+    /// Feeds an event and completes all resulting checks immediately.
     fn event(&mut self, event: Event) {
         let mut events = vec![event];
         while let Some(event) = events.pop() {
@@ -104,7 +105,7 @@ impl World {
         self.now = end;
     }
 
-    /// What was said since the last time.
+    /// Returns the output since the last call.
     fn said(&mut self) -> String {
         std::mem::take(&mut self.said).join("\n")
     }
@@ -115,7 +116,7 @@ const THREE: &str = "protocol TCP; delay_loop 2; retry 0; quorum 3; hysteresis 1
     real_server 10.0.0.2 80 { TCP_CHECK { } }; real_server 10.0.0.3 80 { TCP_CHECK { } };";
 
 #[test]
-fn at_start_all_serve_and_quorum_is_gained_before_any_check() {
+fn servers_start_up_with_quorum_before_first_check() {
     let mut world = World::new(&format!("{THREE} warmup 1"));
     assert_eq!(
         world.said(),
@@ -125,18 +126,18 @@ fn at_start_all_serve_and_quorum_is_gained_before_any_check() {
 }
 
 #[test]
-fn quorum_is_lost_below_and_gained_above_with_hysteresis() {
+fn quorum_changes_with_hysteresis() {
     let mut world = World::new(THREE);
     world.pass(2000);
     world.said();
-    // 4 of 4 becomes 2: not below 3 - 1.
+    // The weight drops from 4 to 2, which is not below 3 - 1.
     world.bad = vec!["10.0.0.1:"];
     world.pass(2000);
     assert_eq!(
         world.said(),
         "web: call /rs down\nweb: table 10.0.0.2=1 10.0.0.3=1\nweb: tell 1 10.0.0.1:80=down:TCP_CHECK 10.0.0.2:80=1 10.0.0.3:80=1"
     );
-    // 1 is. Without a sorry server who is left goes on serving.
+    // A weight of 1 is below it. Without a sorry server, the remaining servers keep serving.
     world.bad = vec!["10.0.0.1:", "10.0.0.2:"];
     world.pass(2000);
     assert_eq!(
@@ -144,7 +145,7 @@ fn quorum_is_lost_below_and_gained_above_with_hysteresis() {
         "web: call /down\nweb: table 10.0.0.3=1\n\
          web: tell 0 10.0.0.1:80=down:TCP_CHECK 10.0.0.2:80=down:TCP_CHECK 10.0.0.3:80=1"
     );
-    // 3 is the quorum, but it takes 3 + 1.
+    // The weight equals the quorum of 3, but regaining it takes 3 + 1.
     world.bad = vec!["10.0.0.3:"];
     world.pass(2000);
     assert!(!world.said().contains("/up"), "not with 3");
@@ -154,7 +155,7 @@ fn quorum_is_lost_below_and_gained_above_with_hysteresis() {
 }
 
 #[test]
-fn the_sorry_server_is_alone_without_quorum() {
+fn only_sorry_server_serves_without_quorum() {
     let config = "protocol TCP; delay_loop 2; retry 0; quorum 2; sorry_server 10.0.0.9 80; \
         real_server 10.0.0.1 80 { TCP_CHECK { } }; real_server 10.0.0.2 80 { TCP_CHECK { } };";
     let mut world = World::new(config);
@@ -193,7 +194,7 @@ fn the_sorry_server_is_alone_without_quorum() {
 }
 
 #[test]
-fn alpha_begins_with_nobody() {
+fn alpha_starts_with_all_servers_down() {
     let mut world = World::new(&format!("{THREE} alpha"));
     assert_eq!(
         world.said(),
@@ -208,7 +209,7 @@ fn alpha_begins_with_nobody() {
 }
 
 #[test]
-fn retries_come_after_their_own_pause() {
+fn retries_use_retry_delay() {
     let mut world = World::new(
         "protocol TCP; delay_loop 10; warmup 0; retry 2; delay_before_retry 1; real_server 10.0.0.1 80 { TCP_CHECK { } }",
     );
@@ -216,7 +217,7 @@ fn retries_come_after_their_own_pause() {
     world.bad = vec!["10.0.0.1"];
     world.pass(40_000);
     let times: Vec<u64> = world.asked.iter().map(|(at, _)| *at).collect();
-    // Good at 1 s, bad from 11 s on: two retries, then the usual pause.
+    // Passes at 1 s and fails from 11 s: two retries, then the normal interval.
     assert_eq!(times, [1000, 11_000, 12_000, 13_000, 23_000, 33_000]);
     assert_eq!(
         world.said(),
@@ -232,7 +233,7 @@ fn retries_come_after_their_own_pause() {
 }
 
 #[test]
-fn who_comes_back_answers_for_each_page_with_pauses() {
+fn recovering_server_is_checked_one_url_per_interval() {
     let pages = |more: &str| {
         format!(
             "protocol TCP; delay_loop 2; warmup 0; retry 0; alpha; real_server 10.0.0.1 80 {{ HTTP_GET {{ {more} \
@@ -253,7 +254,7 @@ fn who_comes_back_answers_for_each_page_with_pauses() {
 }
 
 #[test]
-fn a_program_sets_the_weight() {
+fn script_sets_weight() {
     let mut world = World::new(
         "protocol TCP; delay_loop 2; warmup 0; real_server 10.0.0.1 80 { weight 3; \
          MISC_CHECK { misc_path /a; misc_dynamic }; MISC_CHECK { misc_path /b; misc_dynamic } }",
@@ -294,7 +295,7 @@ fn a_drained_server_keeps_its_connections() {
 }
 
 #[test]
-fn equal_checks_are_asked_once() {
+fn identical_checks_run_once() {
     let mut world = World::new(THREE);
     world.want("other", &THREE.replace("quorum 3", "quorum 2"), &[], None);
     world.pass(2000);
@@ -319,7 +320,7 @@ fn equal_checks_are_asked_once() {
 }
 
 #[test]
-fn new_words_change_only_what_they_say() {
+fn reconfiguration_preserves_server_state() {
     let mut world = World::new(THREE);
     world.bad = vec!["10.0.0.3"];
     world.pass(2000);
@@ -341,7 +342,7 @@ fn new_words_change_only_what_they_say() {
 }
 
 #[test]
-fn the_next_process_goes_on_where_the_last_one_was() {
+fn new_process_resumes_saved_state() {
     let known = Known {
         up: vec![
             "10.0.0.1:80".parse().unwrap(),
@@ -363,7 +364,7 @@ fn the_next_process_goes_on_where_the_last_one_was() {
 }
 
 #[test]
-fn the_next_process_knows_the_weights_that_programs_set() {
+fn new_process_restores_dynamic_weights() {
     let config = "protocol TCP; delay_loop 2; real_server 10.0.0.1 80 { weight 3; MISC_CHECK { misc_path /a; misc_dynamic } }; \
         real_server 10.0.0.2 80 { MISC_CHECK { misc_path /b } }";
     let mut world = World::new(config);
@@ -388,7 +389,7 @@ fn the_next_process_knows_the_weights_that_programs_set() {
 }
 
 #[test]
-fn pipes_get_lines_in_the_words_of_keepalived() {
+fn fifo_lines_use_keepalived_format() {
     let config = "protocol TCP; delay_loop 2; retry 0; real_server 10.0.0.1 80 { TCP_CHECK { } }";
     let mut world = World::new("real_server 10.0.0.8 80");
     let mut service = read("192.0.2.100 80, fwmark 7", config).unwrap();
@@ -421,7 +422,7 @@ fn pipes_get_lines_in_the_words_of_keepalived() {
 }
 
 #[test]
-fn with_omega_the_end_is_told() {
+fn omega_runs_down_scripts_on_stop() {
     let mut world = World::new(&format!("{THREE} omega"));
     world.said();
     world.event(Event::Unwanted { name: "web".into() });
@@ -440,7 +441,7 @@ fn address(text: &str, is_on_loopback: bool) -> Address {
 }
 
 #[test]
-fn a_director_that_is_a_server_has_a_table_only_with_the_address() {
+fn director_that_is_real_server_has_table_only_with_address() {
     let config = "lvs_method DR; real_server 10.0.0.1 80; real_server 10.0.0.2 80";
     assert!(read("192.0.2.100 80", config).unwrap().needs_addresses());
     let mut world = World::new(config);
@@ -455,7 +456,7 @@ fn a_director_that_is_a_server_has_a_table_only_with_the_address() {
     ]));
     assert_eq!(world.said(), "web: table 10.0.0.1=1 10.0.0.2=1");
 
-    // The address is known before the first table: there is none for a moment, either.
+    // Addresses are known before the first table, so none is installed even briefly.
     world.event(Event::Addresses(vec![own]));
     world.said();
     world.want("other", config, &[], None);
@@ -466,7 +467,7 @@ fn a_director_that_is_a_server_has_a_table_only_with_the_address() {
 }
 
 #[test]
-fn ha_suspend_asks_nobody_without_the_address() {
+fn ha_suspend_skips_checks_without_address() {
     let mut world =
         World::new("delay_loop 2; ha_suspend; real_server 10.0.0.1 80 { TCP_CHECK { } }");
     world.pass(10_000);
@@ -477,7 +478,7 @@ fn ha_suspend_asks_nobody_without_the_address() {
 }
 
 #[test]
-fn who_was_suspended_asks_at_once_when_the_address_returns() {
+fn suspended_checks_resume_immediately_with_address() {
     let mut world =
         World::new("delay_loop 60; ha_suspend; real_server 10.0.0.1 80 { TCP_CHECK { } }");
     let here = || Event::Addresses(vec![address("192.0.2.100", false)]);

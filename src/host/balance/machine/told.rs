@@ -1,5 +1,5 @@
-//! Who hears that a real server or a quorum comes or goes: the program that is configured for it, and whoever reads the named pipes,
-//! in keepalived's words. // spec keepalived §7.1
+//! Notifications of real server and quorum changes: runs the configured script and writes to the
+//! FIFOs in keepalived's format. // spec keepalived §7.1
 
 use std::net::IpAddr;
 
@@ -7,7 +7,7 @@ use super::Effect;
 use crate::balance::config::{Program, Real, Service};
 use crate::balance::table::{Front, Protocol};
 
-/// A real server is up, or down.
+/// Reports that a real server went up or down.
 pub(super) fn one_changed(
     name: &str,
     service: &Service,
@@ -21,7 +21,7 @@ pub(super) fn one_changed(
     write(name, service, &format!("RS {server} "), is_up, effects);
 }
 
-/// There is a quorum, or there is none any more.
+/// Reports that quorum was gained or lost.
 pub(super) fn all_changed(name: &str, service: &Service, is_up: bool, effects: &mut Vec<Effect>) {
     let program = if is_up {
         &service.quorum_up
@@ -39,7 +39,7 @@ fn call(name: &str, program: &Option<Program>, effects: &mut Vec<Effect>) {
     }));
 }
 
-/// A line for each virtual address.
+/// Writes one line per virtual address.
 fn write(name: &str, service: &Service, what: &str, is_up: bool, effects: &mut Vec<Effect>) {
     if service.pipes.is_empty() {
         return;

@@ -1,4 +1,5 @@
-//! One question to the kernel by netlink, and its answers. The socket belongs to the network namespace of the calling thread.
+//! Netlink requests and responses. The socket belongs to the network namespace of the calling
+//! thread.
 
 use std::fmt::Debug;
 use std::io;
@@ -11,7 +12,7 @@ use netlink_packet_core::{
 use netlink_proto::sys::SocketAddr;
 use netlink_proto::{ConnectionHandle, new_connection};
 
-/// A socket of one of netlink's protocols.
+/// A socket for one netlink protocol.
 #[derive(Debug)]
 pub(super) struct Line<T: Debug>(ConnectionHandle<T>);
 
@@ -25,17 +26,17 @@ where
         Ok(Self(handle))
     }
 
-    /// Has something done.
+    /// Sends a command and waits for the acknowledgement.
     pub(super) async fn tell(&self, message: T) -> io::Result<()> {
         self.exchange(message, NLM_F_ACK).await.map(drop)
     }
 
-    /// Asks for one thing.
+    /// Queries a single object.
     pub(super) async fn ask(&self, message: T) -> io::Result<Vec<T>> {
         self.exchange(message, NLM_F_ACK).await
     }
 
-    /// Asks for all that there is.
+    /// Dumps all objects.
     pub(super) async fn list(&self, message: T) -> io::Result<Vec<T>> {
         self.exchange(message, NLM_F_DUMP).await
     }

@@ -1,4 +1,5 @@
-//! The kernel itself, in a network namespace of each test's own: servers and clients are on its loopback. Root only.
+//! Tests against the real kernel. Each runs in its own network namespace, with servers and clients
+//! on loopback. Requires root.
 
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
@@ -19,7 +20,8 @@ const VIP: &str = "192.0.2.100";
 const SERVERS: [&str; 3] = ["10.0.1.1", "10.0.2.1", "10.0.3.1"];
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Runs the test on a thread that has a network of its own; says so and passes where nobody may make one.
+/// Runs the test on a thread in a new network namespace. Reports a skip and passes if that is not
+/// permitted.
 fn alone<F: Future<Output = ()>>(test: impl FnOnce() -> F + Send + 'static) {
     let thread = std::thread::spawn(move || {
         if let Err(error) = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET) {
@@ -44,7 +46,7 @@ fn alone<F: Future<Output = ()>>(test: impl FnOnce() -> F + Send + 'static) {
     thread.join().unwrap();
 }
 
-/// What the line prints.
+/// Runs a shell command and returns its output.
 async fn shell(line: &str) -> String {
     let spec = Spec::new("/bin/sh")
         .arg("-c")
@@ -55,7 +57,7 @@ async fn shell(line: &str) -> String {
     ended.stdout.text()
 }
 
-/// A server that says its address, or another name, whenever it is asked, for as long as the client likes.
+/// Starts a server that answers every request with its address or another name.
 async fn serve(address: &str) {
     let name: SocketAddr = address.parse().unwrap();
     serve_as(address, name.ip().to_string()).await;
@@ -79,7 +81,7 @@ async fn serve_as(address: &str, name: String) {
     });
 }
 
-/// A connection that stays open.
+/// A persistent client connection.
 struct Client(TcpStream);
 
 impl Client {
@@ -89,7 +91,7 @@ impl Client {
         Ok(Self(stream))
     }
 
-    /// Who is at the other end.
+    /// Returns the name of the server at the other end.
     async fn ask(&mut self) -> Result<String, std::io::Error> {
         let mut name = [0; 16];
         self.0.write_all(b"?").await?;
@@ -98,7 +100,7 @@ impl Client {
     }
 }
 
-/// Who answers so many new connections.
+/// Opens `count` connections and returns the server of each.
 async fn askers(to: &str, count: usize) -> Vec<String> {
     let mut names = Vec::new();
     for _ in 0..count {
@@ -142,7 +144,7 @@ async fn plane() -> Plane {
 }
 
 #[test]
-fn connections_are_shared_by_weight() {
+fn connections_are_balanced_by_weight() {
     alone(|| async {
         let plane = plane().await;
         let table = table(&[3, 1]);
@@ -171,7 +173,7 @@ fn without_servers_clients_are_refused() {
 }
 
 #[test]
-fn a_drained_server_keeps_its_connections_and_a_removed_one_loses_them() {
+fn drained_server_keeps_connections_and_removed_server_loses_them() {
     alone(|| async {
         let plane = plane().await;
         plane.put(&table(&[1])).await.unwrap();
@@ -195,7 +197,7 @@ fn a_drained_server_keeps_its_connections_and_a_removed_one_loses_them() {
 }
 
 #[test]
-fn clients_stay_with_their_server_over_changes_until_it_is_drained() {
+fn persistence_survives_changes_until_server_is_drained() {
     alone(|| async {
         let plane = plane().await;
         let mut table = table(&[1, 1]);
@@ -215,7 +217,7 @@ fn clients_stay_with_their_server_over_changes_until_it_is_drained() {
         plane.put(&table).await.unwrap();
         let next = askers("192.0.2.100:80", 1).await.remove(0);
         assert_ne!(next, first);
-        // Its session is there by now.
+        // The persistence entry exists by now.
         table.servers[place.unwrap()].weight = 1;
         plane.put(&table).await.unwrap();
         assert_eq!(askers("192.0.2.100:80", 4).await, vec![next; 4]);
@@ -223,7 +225,7 @@ fn clients_stay_with_their_server_over_changes_until_it_is_drained() {
 }
 
 #[test]
-fn silent_connections_are_remembered_as_long_as_is_said() {
+fn idle_timeouts_are_applied() {
     alone(|| async {
         let plane = plane().await;
         let mut table = table(&[1]);
@@ -248,7 +250,7 @@ fn silent_connections_are_remembered_as_long_as_is_said() {
             let left_s: u32 = left_s.unwrap().parse().unwrap();
             assert!((tcp_s - 3..=tcp_s).contains(&left_s), "{said}");
             drop(client);
-            // Its end is remembered, too, and must not be taken for the next one.
+            // The closed connection is still tracked and must not be mistaken for the next one.
             tokio::time::sleep(Duration::from_millis(50)).await;
             let said = shell("cat /proc/thread-self/net/nf_conntrack").await;
             assert!(!said.contains("ESTABLISHED"), "{said}");
@@ -257,7 +259,7 @@ fn silent_connections_are_remembered_as_long_as_is_said() {
 }
 
 #[test]
-fn a_full_server_gets_no_more() {
+fn full_server_gets_no_new_connections() {
     alone(|| async {
         let plane = plane().await;
         let mut table = table(&[100, 1]);
@@ -276,7 +278,7 @@ fn a_full_server_gets_no_more() {
 }
 
 #[test]
-fn every_scheduler_finds_the_server_over_both_families() {
+fn every_scheduler_works_with_ipv4_and_ipv6() {
     alone(|| async {
         let plane = plane().await;
         serve("[fd00::1]:80").await;
@@ -305,7 +307,7 @@ fn every_scheduler_finds_the_server_over_both_families() {
             table.servers.push(server("fd00::1", 1));
             match plane.put(&table).await {
                 Ok(_) => {}
-                // Old kernels lack some.
+                // Old kernels lack some schedulers.
                 Err(e)
                     if missing
                         .iter()
@@ -332,7 +334,7 @@ fn every_scheduler_finds_the_server_over_both_families() {
 }
 
 #[test]
-fn what_somebody_else_changes_is_noticed_and_set_right() {
+fn external_changes_are_detected_and_repaired() {
     alone(|| async {
         let plane = plane().await;
         let (web, mut mail) = (table(&[1, 1]), table(&[1]));
@@ -354,9 +356,9 @@ fn what_somebody_else_changes_is_noticed_and_set_right() {
     });
 }
 
-/// IPVS is asked by somebody else's program.
+/// Verifies the IPVS state with an independent tool.
 #[test]
-fn ipvsadm_sees_what_was_meant() {
+fn ipvsadm_shows_configured_table() {
     alone(|| async {
         let plane = Plane::find(Wanted::Auto).await.unwrap();
         if plane.name() != "ipvs" {
@@ -391,7 +393,7 @@ fn ipvsadm_sees_what_was_meant() {
 }
 
 #[test]
-fn connections_are_shared_with_other_directors() {
+fn sync_daemons_follow_configuration() {
     alone(|| async {
         let plane = Plane::find(Wanted::Auto).await.unwrap();
         let mut sync = SyncDaemon {
@@ -438,15 +440,15 @@ fn connections_are_shared_with_other_directors() {
     });
 }
 
-/// A host with a network of its own, for as long as the test runs.
+/// A test host with its own network namespace.
 struct Host(tokio::runtime::Runtime);
 
 impl Host {
-    /// None where nobody may make one.
+    /// Returns `None` if creating a namespace is not permitted.
     fn new() -> Option<Self> {
         let thread = std::thread::spawn(|| {
             nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).ok()?;
-            // Its threads begin here, so they are in the same network.
+            // The runtime's threads are spawned here and inherit the namespace.
             let mut runtime = tokio::runtime::Builder::new_multi_thread();
             runtime.worker_threads(1).enable_all().build().ok()
         });
@@ -472,8 +474,8 @@ impl Host {
     }
 }
 
-/// Hosts on one Ethernet, at 10.9.0.1 and so on; the last ones are real servers for direct routing, which say their address. The
-/// switch is another host.
+/// Creates hosts on one Ethernet segment, numbered from 10.9.0.1. The last `servers` hosts are DR
+/// real servers that answer with their address. The switch is a separate host.
 fn lan<const N: usize>(servers: usize) -> Option<(Host, [Host; N])> {
     let switch = Host::new()?;
     switch.shell("ip link add lan type bridge; ip link set lan up".to_owned());
@@ -506,7 +508,7 @@ fn direct(numbers: [u8; 2]) -> Table {
     table
 }
 
-/// So many open connections, and who has each.
+/// Opens `count` connections and returns them with the server of each.
 async fn open(count: usize) -> (Vec<Client>, Vec<String>) {
     let mut clients = Vec::new();
     for _ in 0..count {
@@ -516,7 +518,7 @@ async fn open(count: usize) -> (Vec<Client>, Vec<String>) {
     (clients, names)
 }
 
-/// Who answers each, or why nobody does.
+/// Returns the server name or the error for each connection.
 async fn ask(clients: &mut [Client]) -> Vec<String> {
     let mut names = Vec::new();
     for client in clients {
@@ -526,7 +528,7 @@ async fn ask(clients: &mut [Client]) -> Vec<String> {
 }
 
 #[test]
-fn with_direct_routing_servers_answer_clients_themselves() {
+fn direct_routing_servers_reply_directly() {
     let Some((_switch, [director, client, _one, _two])) = lan(2) else {
         skip("a network namespace needs root");
         return;
@@ -538,7 +540,7 @@ fn with_direct_routing_servers_answer_clients_themselves() {
     let first = names.iter().filter(|n| *n == "10.9.0.3").count();
     assert!((1..20).contains(&first), "{names:?}");
 
-    // Drained: who is there stays, and nobody comes.
+    // Drained: existing connections stay and no new ones arrive.
     table.servers[0].weight = 0;
     assert_eq!(director.has(&table), [first as u32, 20 - first as u32]);
     let (again, new) = client.run(async move {
@@ -549,9 +551,10 @@ fn with_direct_routing_servers_answer_clients_themselves() {
     assert_eq!(new, ["10.9.0.4"; 10]);
 }
 
-/// The address moves, and the new director has never heard of the connections. `CONNECTIONS` says how many, for measurements.
+/// The address moves to a director that has no state for the connections. `CONNECTIONS` sets their
+/// number, for measurements.
 #[test]
-fn another_director_goes_on_with_connections_that_are_spread_by_hash() {
+fn hashed_connections_survive_director_failover() {
     let Some((_switch, [old, new, client, _one, _two])) = lan(2) else {
         skip("a network namespace needs root");
         return;
@@ -573,9 +576,10 @@ fn another_director_goes_on_with_connections_that_are_spread_by_hash() {
     assert_eq!(again, names);
 }
 
-/// The same with servers that take turns: the new director was told of each connection.
+/// Failover with round-robin scheduling: the new director has each connection through
+/// synchronization.
 #[test]
-fn another_director_goes_on_with_connections_that_it_was_told_of() {
+fn synchronized_connections_survive_director_failover() {
     let Some((_switch, [old, new, client, _one, _two])) = lan(2) else {
         skip("a network namespace needs root");
         return;
@@ -605,12 +609,12 @@ fn another_director_goes_on_with_connections_that_it_was_told_of() {
     }
     old.shell("ip address add 10.9.0.100/24 dev eth0".to_owned());
     let (clients, names) = client.run(open(50));
-    // The kernel gathers what it tells for two seconds.
+    // The kernel batches sync messages for two seconds.
     std::thread::sleep(PATIENCE);
     old.shell("ip address del 10.9.0.100/24 dev eth0".to_owned());
     new.shell("ip address add 10.9.0.100/24 dev eth0".to_owned());
     client.shell("ip neigh flush to 10.9.0.100".to_owned());
-    // Nor do they come in the order in which turns would bring them to the same servers again.
+    // Reorder the clients so that round-robin cannot pick the same servers by chance.
     let mut pairs: Vec<_> = names.into_iter().zip(clients).collect();
     pairs.sort_by(|(one, _), (other, _)| one.cmp(other));
     let (names, mut clients): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();

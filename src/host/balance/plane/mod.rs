@@ -1,7 +1,12 @@
-//! The plane is what carries connections to servers, in the kernel: IPVS, or nftables where there is none.
-//! Enters: a [`Table`]; what the kernel has already.
-//! Leaves: changes of the kernel's tables, as few as will do, so that open connections go on.
-//! May touch: netlink, the program `nft`, switches below `/proc/sys/net`, all in the network namespace of the calling thread.
+//! Data plane that forwards connections to real servers in the kernel: IPVS, with nftables as the
+//! fallback.
+//!
+//! Inputs: a [`Table`]; the current kernel state.
+//!
+//! Outputs: minimal changes to the kernel's tables, so that open connections survive.
+//!
+//! Side effects: netlink, `nft` and sysctls under `/proc/sys/net`, all in the calling thread's
+//! network namespace.
 
 mod ask;
 mod odd;
@@ -19,67 +24,68 @@ use super::table::Table;
 use ipvs::Ipvs;
 use nft::Nft;
 
-/// Which of the two shall do it.
+/// Choice of data plane.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Wanted {
-    /// IPVS where the kernel has it, else nftables.
+    /// IPVS if the kernel supports it, otherwise nftables.
     #[default]
     Auto,
-    /// IPVS or nothing.
+    /// IPVS only.
     Ipvs,
-    /// nftables or nothing.
+    /// nftables only.
     Nftables,
 }
 
-/// How directors tell each other of connections. What is `None` is the kernel's choice. // spec keepalived §5.4
+/// Configuration of connection synchronization between directors. `None` means the kernel default.
+/// // spec keepalived §5.4
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SyncDaemon {
-    /// The interface; who is on its network can read and write what is told there.
+    /// Sync interface. Any host on its network can read and forge sync messages.
     pub interface: String,
-    /// Separates clusters on one network.
+    /// Sync ID, which separates clusters on one network.
     pub id: u8,
-    /// Longest message.
+    /// Maximum message size.
     pub max_bytes: Option<u16>,
     /// Multicast group.
     pub group: Option<IpAddr>,
     /// UDP port.
     pub port: Option<u16>,
-    /// How many routers may pass it on.
+    /// Multicast TTL.
     pub ttl: Option<u8>,
 }
 
-/// What this machine does for the connections that directors share.
+/// This host's roles in connection synchronization.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Roles {
-    /// It tells others of its connections.
+    /// Whether it sends its connection state.
     pub tells: bool,
-    /// It listens to what others tell.
+    /// Whether it receives connection state.
     pub listens: bool,
 }
 
-/// Why the kernel does not have what it should.
+/// Error from the data plane.
 #[derive(Debug, thiserror::Error)]
 pub enum PlaneError {
-    /// This machine lacks what is needed; the text says what, and where it comes from.
+    /// A prerequisite is missing; the text says which and how to get it.
     #[error("{0}")]
     Missing(String),
-    /// The user may not.
+    /// Insufficient privileges.
     #[error("failed to {0}: not permitted; run it as root (CAP_NET_ADMIN)")]
     Permission(String),
-    /// Something else is against it.
+    /// Any other failure.
     #[error("failed to {what}: {cause}")]
     Refused {
-        /// What was to be done.
+        /// The failed operation.
         what: String,
-        /// The reason, in the words of who refused.
+        /// The underlying error message.
         cause: String,
     },
 }
 
-/// What is said of [`SyncDaemon`] where there is none.
+/// Message for a [`SyncDaemon`] on a data plane that does not support it.
 pub const UNSHARED: &str = "parameter sync: nftables can't share connections; with lvs_sched mh and mh-port another director goes on with them";
 
-/// One of the two, found on this machine.
+/// A data plane available on this host.
 #[derive(Debug)]
 pub struct Plane {
     way: Way,
@@ -92,10 +98,10 @@ enum Way {
 }
 
 impl Plane {
-    /// Looks for what this machine has.
+    /// Detects the data plane.
     ///
     /// # Errors
-    /// [`PlaneError::Missing`] when it lacks what is wanted.
+    /// [`PlaneError::Missing`] if the requested one is unavailable.
     pub async fn find(wanted: Wanted) -> Result<Self, PlaneError> {
         let ipvs = match wanted {
             Wanted::Nftables => None,
@@ -120,7 +126,7 @@ impl Plane {
         }
     }
 
-    /// What it can't do of this table, and what it does instead, in sentences.
+    /// Describes the table's unsupported features and the fallback for each.
     pub fn unsupported(&self, table: &Table) -> Vec<String> {
         let mut said = odd::said(table);
         if let Way::Nftables(_) = &self.way {
@@ -129,10 +135,10 @@ impl Plane {
         said
     }
 
-    /// Makes the kernel hold the table, whatever is there of an earlier one. Says whether something differed.
+    /// Installs the table, replacing any earlier version. Returns whether anything changed.
     ///
     /// # Errors
-    /// Says what the kernel has against it.
+    /// Returns the kernel's error.
     pub async fn put(&self, table: &Table) -> Result<bool, PlaneError> {
         match &self.way {
             Way::Ipvs(ipvs) => ipvs.put(table).await,
@@ -140,10 +146,10 @@ impl Plane {
         }
     }
 
-    /// Takes the table out of the kernel, and nothing of anybody else. It may be gone already.
+    /// Removes the table if present, leaving all others untouched.
     ///
     /// # Errors
-    /// Says what the kernel has against it.
+    /// Returns the kernel's error.
     pub async fn remove(&self, table: &Table) -> Result<(), PlaneError> {
         match &self.way {
             Way::Ipvs(ipvs) => ipvs.remove(table).await,
@@ -154,7 +160,7 @@ impl Plane {
     /// Whether the kernel has exactly this table.
     ///
     /// # Errors
-    /// Says why the kernel can't be asked.
+    /// Fails if the kernel cannot be queried.
     pub async fn holds(&self, table: &Table) -> Result<bool, PlaneError> {
         match &self.way {
             Way::Ipvs(ipvs) => ipvs.holds(table).await,
@@ -162,10 +168,10 @@ impl Plane {
         }
     }
 
-    /// Active connections of each server, in the order of `table.servers`.
+    /// Returns the active connections of each server, in the order of `table.servers`.
     ///
     /// # Errors
-    /// Says why the kernel can't be asked.
+    /// Fails if the kernel cannot be queried.
     pub async fn connections(&self, table: &Table) -> Result<Vec<u32>, PlaneError> {
         match &self.way {
             Way::Ipvs(ipvs) => ipvs.connections(table).await,
@@ -173,16 +179,16 @@ impl Plane {
         }
     }
 
-    /// Whether directors can tell each other of connections.
+    /// Whether connection synchronization is supported.
     pub fn shares(&self) -> bool {
         matches!(self.way, Way::Ipvs(_))
     }
 
-    /// Has directors tell each other of connections, each in its roles; without any this ends. One setting for all virtual servers of
-    /// a network namespace; nftables has no such thing, and says so.
+    /// Configures connection synchronization for the given roles; with no role, stops it. The
+    /// setting applies to all virtual servers of a network namespace.
     ///
     /// # Errors
-    /// Says what the kernel has against it.
+    /// Returns the kernel's error. Always fails with nftables.
     pub async fn share(&self, sync: &SyncDaemon, roles: Roles) -> Result<(), PlaneError> {
         match &self.way {
             Way::Ipvs(ipvs) => ipvs.share(sync, roles).await,

@@ -1,10 +1,10 @@
-//! What no kernel can do, whichever plane is asked.
+//! Warnings about configurations that no data plane can implement.
 
 use std::net::SocketAddr;
 
 use crate::balance::table::{Front, Method, Server, Table};
 
-/// Servers that get less than was written, in sentences.
+/// Describes the servers that will not receive traffic as configured.
 pub(super) fn said(table: &Table) -> Vec<String> {
     let said = |server: &Server| {
         let name = SocketAddr::new(server.ip, server.port);
@@ -33,7 +33,7 @@ mod tests {
     use crate::balance::table::{Flags, Protocol, Scheduler, Timeouts};
 
     #[test]
-    fn other_families_and_ports_are_told() {
+    fn warns_about_family_and_port_mismatch() {
         let server = |ip: &str, method| Server {
             ip: ip.parse().unwrap(),
             port: 8080,

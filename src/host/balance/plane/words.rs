@@ -1,4 +1,4 @@
-//! Words that both planes share with the kernel.
+//! Kernel names of protocols and schedulers, shared by both data planes.
 
 use crate::balance::table::{Protocol, Scheduler};
 

@@ -1,4 +1,4 @@
-//! Which addresses this machine has, told when that changes.
+//! Monitors the local addresses and reports changes.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::balance::machine::{Address, Event};
 use crate::net::Seen;
 use crate::net::link::Kernel;
 
-/// Until the kernel is asked again that did not answer, and without a word of it.
+/// Poll interval in the absence of netlink notifications, and after a failed query.
 const AGAIN: Duration = Duration::from_secs(5);
 
 pub(super) async fn watch(sender: mpsc::Sender<Happening>) {
@@ -34,7 +34,7 @@ pub(super) async fn watch(sender: mpsc::Sender<Happening>) {
         match &mut changes {
             Some((_, changes)) => {
                 let _ = tokio::time::timeout(AGAIN, changes.next()).await;
-                // They come in bursts; one look is the answer to all of them.
+                // Notifications come in bursts; one query covers them all.
                 while let Some(Some(_)) = changes.next().now_or_never() {}
             }
             None => tokio::time::sleep(AGAIN).await,
@@ -42,7 +42,7 @@ pub(super) async fn watch(sender: mpsc::Sender<Happening>) {
     }
 }
 
-/// The addresses as they are now; none where the kernel does not say.
+/// Returns the current addresses, or `None` if the query fails.
 pub(super) async fn look() -> Option<Vec<Address>> {
     let seen = Kernel::connect().ok()?.seen(None).await.ok()?;
     Some(addresses(&seen))

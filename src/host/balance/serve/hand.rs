@@ -1,5 +1,5 @@
-//! What is done for one virtual server besides checking, each in its own order: its table is put into the kernel, its programs are
-//! called one after the other. Neither keeps the checks waiting.
+//! Background tasks of one virtual server: one installs its table in the kernel, the other runs its
+//! notify scripts in order. Neither blocks health checks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,21 +14,22 @@ use crate::balance::table::Table;
 use crate::ocf::Refusal;
 use crate::process::How;
 
-/// Calls that wait for their turn. Further ones are left out, and the log says so.
+/// Maximum queued notifications. Further ones are dropped and logged.
 const CALLS: usize = 1024;
-/// A program that takes longer is killed, or the next one would never be called.
+/// Timeout of a notify script, so that it cannot block the queue.
 const CALL_LIMIT: Duration = Duration::from_secs(60);
-/// Until a table that the kernel refused is tried again.
+/// Delay before retrying a table that the kernel rejected.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// A table that the kernel shall have, or shall have no more; counted, so that it can be waited for.
+/// A table to install or remove, with a sequence number to wait for.
 type Wanted = (u64, Option<(Table, bool)>);
-/// What became of it.
+/// Sequence number and result of the last update.
 type Done = (u64, Result<(), Refusal>);
-/// Whether the kernel still had it; if not, it has it again.
+/// Whether the kernel's table was intact. If not, it has been restored.
 type Looked = Result<bool, Refusal>;
 
-/// The hands of one virtual server. They end when this is dropped and all is done.
+/// Handle to the tasks of one virtual server. After it is dropped, they finish pending work and
+/// exit.
 #[derive(Debug)]
 pub(super) struct Hand {
     wanted: watch::Sender<Wanted>,
@@ -37,17 +38,17 @@ pub(super) struct Hand {
     calls: mpsc::Sender<Call>,
 }
 
-/// Who hears of a change.
+/// A notification of a state change.
 #[derive(Debug)]
 pub(super) enum Call {
-    /// A program.
+    /// Run a script.
     Program(Program),
-    /// Whoever reads these named pipes: this line.
+    /// Write a line to these FIFOs.
     Line(Vec<String>, String),
 }
 
 impl Hand {
-    /// `busy` is held until the last thing is done.
+    /// Starts the tasks, which hold `busy` until they finish.
     pub(super) fn new(plane: Arc<Plane>, busy: Arc<()>) -> Self {
         let (wanted, wants) = watch::channel((0, None));
         let (tell, done) = watch::channel((0, Ok(())));
@@ -68,12 +69,12 @@ impl Hand {
             .send_modify(|wanted| *wanted = (wanted.0 + 1, Some((table, is_wanted))));
     }
 
-    /// Tries again what was wanted last.
+    /// Retries the last update.
     pub(super) fn again(&self) {
         self.wanted.send_modify(|wanted| wanted.0 += 1);
     }
 
-    /// The number of what was wanted last.
+    /// Returns the sequence number of the last update.
     pub(super) fn number(&self) -> u64 {
         self.wanted.borrow().0
     }
@@ -84,7 +85,7 @@ impl Hand {
         }
     }
 
-    /// Waits until the kernel has what was wanted last.
+    /// Waits until the last update is applied.
     pub(super) fn stands(&self) -> impl Future<Output = Result<(), Refusal>> + use<> {
         let number = self.number();
         let mut done = self.done.clone();
@@ -96,7 +97,7 @@ impl Hand {
         }
     }
 
-    /// Looks whether the kernel still has it.
+    /// Verifies the kernel's table and restores it if needed.
     pub(super) fn look(&self) -> impl Future<Output = Looked> + use<> {
         let looks = self.looks.clone();
         async move {
@@ -119,7 +120,7 @@ async fn carry(
     loop {
         let (number, table) = wants.borrow_and_update().clone();
         if let Some((table, is_wanted)) = &table {
-            // IPVS knows a virtual server by its protocol, too.
+            // The protocol is part of an IPVS service's identity.
             let old = held.as_ref().filter(|old| old.protocol != table.protocol);
             let cleared = match old {
                 Some(old) => plane.remove(old).await,

@@ -1,8 +1,12 @@
-//! The process that serves all virtual servers of a node. It outlives the agents that start it, and a restart of the daemon. When
-//! it dies, tables and connections stay, and the next one goes on with what is written.
-//! Enters: requests of agents over a socket; answers of checks; addresses of this machine.
-//! Leaves: tables, calls of programs, attributes of the node.
-//! May touch: its directory, and what its hands do.
+//! The balancer process, which serves all virtual servers of a node. It outlives the agents that
+//! start it and survives daemon restarts. If it dies, tables and connections remain, and the next
+//! process resumes from the saved state.
+//!
+//! Inputs: agent requests over a socket; check results; local addresses.
+//!
+//! Outputs: kernel tables, script invocations, node attributes.
+//!
+//! Side effects: writes its state directory; those of its background tasks.
 
 mod eyes;
 mod hand;
@@ -38,33 +42,33 @@ use crate::clock::Mono;
 use crate::ocf::{Env, Refusal};
 use crate::terms::OcfExit;
 
-/// More than any parameters have.
+/// Maximum size of a request.
 const LONGEST_REQUEST: u64 = 16 << 20;
-/// Answers and requests that wait. Who brings more waits, too.
+/// Capacity of the queue of results and requests. Senders wait when it is full.
 const INBOX: usize = 1024;
-/// It ends so long after its last virtual server.
+/// Delay before exiting after the last virtual server is removed.
 const IDLE_MS: u64 = 200;
-/// Or if nobody asked for one since it began.
+/// Delay before exiting if no virtual server was ever requested.
 const LONELY_MS: u64 = 30_000;
 
-/// What comes in.
+/// Input to the main loop.
 enum Happening {
     Machine(Event),
     Request(Request, oneshot::Sender<Reply>),
-    /// The kernel has the table no more that was to go with this number.
+    /// The table removal with this sequence number has completed.
     Gone {
         name: String,
         number: u64,
         exit: OcfExit,
         reply: oneshot::Sender<Reply>,
     },
-    /// To what a virtual server wanted to know of this machine.
+    /// Result of a status query for a virtual server.
     FoundOut(String, Answer),
 }
 
 /// Serves until no virtual server is left.
 pub(super) fn main(env: &Env, namespace: &str) -> Result<(), String> {
-    // The session of the agent that started us ends; ours does not.
+    // Detach from the session of the agent that started this process.
     let _ = rustix::process::setsid();
     let place = Place::new(env, namespace).map_err(|refusal| refusal.reason)?;
     place.enter().map_err(|refusal| refusal.reason)?;
@@ -73,7 +77,7 @@ pub(super) fn main(env: &Env, namespace: &str) -> Result<(), String> {
         .build();
     let runtime = runtime.map_err(|error| error.to_string())?;
     let done = runtime.block_on(run(place));
-    // A file on a disk that stands still is not waited for.
+    // Do not wait for reads blocked on a stalled disk.
     runtime.shutdown_background();
     done.map_err(|error| error.to_string())
 }
@@ -99,7 +103,7 @@ async fn run(place: Place) -> io::Result<()> {
         place,
     };
     server.adopt().await;
-    // Not before all are there: who asks for one would hear that it isn't.
+    // Listen only after adoption, or a monitor could report a virtual server as not running.
     let listener = UnixListener::bind(server.place.socket())?;
     tokio::spawn(listen(listener, sender));
     let (mut was_needed, mut idle_since) = (false, None);
@@ -107,7 +111,7 @@ async fn run(place: Place) -> io::Result<()> {
         let now = Mono::now();
         if server.services.is_empty() {
             let patience_ms = if was_needed { IDLE_MS } else { LONELY_MS };
-            // While programs run its place is taken, and it can still be asked.
+            // While scripts run, keep the lock and continue to serve requests.
             let is_done = Arc::strong_count(&server.busy) <= 2 + server.sharing.hands();
             if now.since(*idle_since.get_or_insert(now)) > patience_ms && is_done {
                 break;
@@ -135,7 +139,7 @@ async fn run(place: Place) -> io::Result<()> {
             Happening::FoundOut(name, answer) => server.found_out(&name, answer),
         }
     }
-    // Agents that come now start the next process, which waits for this one's place.
+    // From now on, agents start a new process, which takes over once the lock is free.
     let _ = std::fs::remove_file(server.place.socket());
     server.attributes = None;
     let busy = Arc::clone(&server.busy);
@@ -165,9 +169,9 @@ struct Service {
     hand: Hand,
     known: Known,
     news: News,
-    /// How it wants connections to be shared with other directors.
+    /// Requested connection synchronization.
     sync: Option<SyncDaemon>,
-    /// It was stopped, and is here until its table is gone.
+    /// Whether it has been stopped and awaits removal of its table.
     is_ending: bool,
 }
 
@@ -186,12 +190,12 @@ impl Service {
 }
 
 impl Server {
-    /// Takes up what the last process left.
+    /// Adopts the virtual servers of the previous process.
     async fn adopt(&mut self) {
         for (name, record) in self.place.records() {
             let taken = match param::read(&record.given) {
                 Ok(mut param) => {
-                    // Its table is there, whatever `auto` would find now.
+                    // Keep the data plane that holds the table, whatever `auto` would pick now.
                     match record.picture.plane.as_str() {
                         "ipvs" => param.plane = Wanted::Ipvs,
                         "nftables" => param.plane = Wanted::Nftables,
@@ -242,7 +246,7 @@ impl Server {
     fn monitor(&mut self, name: String, reply: oneshot::Sender<Reply>) {
         let Some(service) = self.services.get(&name) else {
             return match self.place.record(&name).exists() {
-                // Its table may be in the kernel.
+                // Its table may still be in the kernel.
                 true => answer(reply, Err(lost(&name))),
                 false => answer(reply, Ok((OcfExit::NOT_RUNNING, None))),
             };
@@ -266,7 +270,8 @@ impl Server {
         });
     }
 
-    /// Has its table removed. What an earlier process left is found by its record, or by the parameters that it has now.
+    /// Starts removing a virtual server's table. One left by an earlier process is found through
+    /// its state file or the current parameters.
     async fn end(&mut self, name: &str, given: &Env) -> Result<(), Refusal> {
         if !self.services.contains_key(name) {
             if !self.place.record(name).exists() {
@@ -285,7 +290,7 @@ impl Server {
         if let Some(service) = self.services.get_mut(name) {
             service.is_ending = true;
         }
-        // Without effect the second time: then the hand tries again.
+        // A repeated stop is a no-op here; the background task retries the removal.
         self.step(Event::Unwanted {
             name: name.to_owned(),
         });
@@ -294,7 +299,8 @@ impl Server {
         Ok(())
     }
 
-    /// Answers when the kernel has the table no more. Until then the virtual server is there, and a stop can be tried again.
+    /// Responds once the table is removed. Until then the virtual server still exists, so the stop
+    /// can be retried.
     fn leave(&self, name: String, exit: OcfExit, reply: oneshot::Sender<Reply>) {
         let Some(service) = self.services.get(&name) else {
             return answer(reply, Ok((exit, None)));
@@ -324,7 +330,7 @@ impl Server {
         }
     }
 
-    /// Makes a virtual server, or gives it new words.
+    /// Creates or reconfigures a virtual server.
     async fn want(
         &mut self,
         name: &str,
@@ -337,7 +343,7 @@ impl Server {
             Some(service) => Arc::clone(&service.plane),
             None => self.plane(param.plane).await?,
         };
-        // Agents find it by its record: without one nobody could stop it.
+        // Agents find it by its state file; without one it could not be stopped.
         if !self.place.record(name).exists() {
             let record = Record {
                 given: given.clone(),
@@ -352,10 +358,10 @@ impl Server {
                 ))
             })?;
         }
-        // nftables can't share connections, which was said when the parameters were validated.
+        // nftables cannot synchronize connections; validation has already warned about this.
         let sync = param.sync.clone().filter(|_| plane.shares());
         if (param.service.needs_addresses() || sync.is_some()) && self.eyes.is_none() {
-            // Before the first table: it may have to wait for the address.
+            // Read the addresses first: the table may have to wait for the virtual address.
             if let Some(addresses) = eyes::look().await {
                 self.step(Event::Addresses(addresses));
             }
@@ -381,13 +387,13 @@ impl Server {
             drained: param.drained.clone(),
             known,
         });
-        // Also when nothing else changed: the next process must know the new words.
+        // Always save, so that the next process has the new parameters.
         self.keep(name);
         self.share();
         Ok(())
     }
 
-    /// Has the node tell other directors of connections, or listen to them, or neither.
+    /// Updates this node's connection synchronization roles.
     fn share(&mut self) {
         let stays = self.services.iter().filter(|(_, it)| !it.is_ending);
         let wishes = stays.filter_map(|(name, service)| {
@@ -429,7 +435,8 @@ impl Server {
         match effect {
             Effect::Ask { check, what, part } => {
                 let sender = self.sender.clone();
-                // A program that nobody waits for has no time limit any more: it is waited for, and we with it.
+                // Never abort a script check, since that would cancel its timeout; the process
+                // waits for it.
                 let busy = matches!(what.probe, Probe::Program(_)).then(|| Arc::clone(&self.busy));
                 let is_program = busy.is_some();
                 let task = tokio::spawn(async move {
@@ -497,7 +504,7 @@ impl Server {
         }
     }
 
-    /// What people want to know. The next process goes on from it, too.
+    /// Publishes the detailed status, which the next process also resumes from.
     fn picture(&self, name: &str) {
         let service = self.services.get(name).filter(|it| !it.is_ending);
         if let (Some(attributes), Some(service)) = (&self.attributes, service) {
@@ -508,7 +515,7 @@ impl Server {
         }
     }
 
-    /// Each monitor looks for what no check tells.
+    /// Refreshes the status that health checks do not cover. Runs on each monitor.
     fn look(&mut self, name: &str) {
         let Some(service) = self.services.get_mut(name).filter(|it| !it.is_ending) else {
             return;
@@ -547,7 +554,7 @@ impl Server {
     }
 }
 
-/// What was started once, and what nobody can read any more.
+/// Returns the error for a started virtual server whose state file is unreadable.
 fn lost(name: &str) -> Refusal {
     Refusal::error(format!(
         "its record can't be read, so its table may still be in the kernel; give it the parameters again that it was started with \
@@ -560,7 +567,7 @@ fn answer(reply: oneshot::Sender<Reply>, done: Result<(OcfExit, Option<&str>), R
         Ok((exit, reason)) => (exit, reason.map(str::to_owned)),
         Err(refusal) => (refusal.exit, Some(refusal.reason)),
     };
-    // An agent that was killed meanwhile wants no answer.
+    // The agent may have been killed in the meantime.
     let _ = reply.send(Reply { exit, reason });
 }
 
@@ -568,13 +575,13 @@ async fn listen(listener: UnixListener, sender: mpsc::Sender<Happening>) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => drop(tokio::spawn(serve(stream, sender.clone()))),
-            // No descriptors are left; some will be.
+            // Out of file descriptors; retry shortly.
             Err(_) => tokio::time::sleep(Duration::from_millis(IDLE_MS)).await,
         }
     }
 }
 
-/// One question of an agent, and its answer.
+/// Handles one agent request.
 async fn serve(stream: UnixStream, sender: mpsc::Sender<Happening>) {
     let mut stream = BufReader::new(stream);
     let mut line = String::new();

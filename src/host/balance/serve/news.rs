@@ -1,5 +1,5 @@
-//! What the cluster is told of one virtual server besides its quorum: who is out since when, what this machine lacks, and how many
-//! connections drained servers still have.
+//! Detailed status of one virtual server: which servers are down and since when, what this host
+//! lacks, and how many connections drained servers still have.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use crate::clock::{self, Mono};
 use crate::net::garp;
 use crate::net::link::Kernel;
 
-/// Nobody is asked for the address more often.
+/// Minimum interval between duplicate address probes.
 const RIVALS_MS: u64 = 300_000;
 
-/// What was found out; nothing of what was not asked.
+/// Result of a status query. Fields that were not queried are `None`.
 pub(super) struct Answer {
     connections: Option<Vec<(SocketAddr, u32)>>,
     rival: Option<Option<String>>,
@@ -24,14 +24,14 @@ pub(super) struct Answer {
 pub(super) struct News {
     plane: Arc<Plane>,
     picture: Picture,
-    /// What the kernel shall have now.
+    /// The desired kernel table.
     table: Option<Table>,
-    /// When the network was asked who else has the address.
+    /// Time of the last duplicate address probe.
     asked: Option<Mono>,
 }
 
 impl News {
-    /// Goes on with what the last process knew.
+    /// Resumes from the previous process's status.
     pub(super) fn new(plane: Arc<Plane>, last: Picture) -> Self {
         Self {
             plane,
@@ -45,18 +45,18 @@ impl News {
         &self.picture
     }
 
-    /// It has new words, which lead to this table when all servers are up.
+    /// Records a new configuration, given as its table with all servers up.
     pub(super) fn configured(&mut self, table: Option<&Table>) {
         let lacks = table.map(|table| self.plane.unsupported(table));
         self.picture.lacks = lacks.unwrap_or_default();
     }
 
-    /// The kernel shall have this table from now on.
+    /// Records the desired kernel table.
     pub(super) fn tabled(&mut self, table: &Table, is_wanted: bool) {
         self.table = is_wanted.then(|| table.clone());
     }
 
-    /// Servers came or went.
+    /// Updates the status after server health has changed.
     pub(super) fn paint(&mut self, mut picture: Picture) {
         picture.date(&self.picture, clock::wall_s());
         picture.plane = self.plane.name().to_owned();
@@ -71,7 +71,7 @@ impl News {
         self.look();
     }
 
-    /// Looks at this machine again. Says whether something is different.
+    /// Rechecks the host's settings. Returns whether the status changed.
     pub(super) fn look(&mut self) -> bool {
         let off = self.table.as_ref().and_then(not_forwarded);
         let mut servers = self.table.iter().flat_map(|table| &table.servers);
@@ -84,12 +84,12 @@ impl News {
         is_new
     }
 
-    /// What takes longer to find out; nothing if there is nothing to ask.
+    /// Returns a future for the slow queries, or `None` if none is due.
     pub(super) fn ask(&mut self) -> Option<impl Future<Output = Answer> + use<>> {
         let table = self.table.clone()?;
         let drained = self.picture.servers.iter().any(|it| it.drained);
         let now = Mono::now();
-        // Who is known to answer is asked each time, so that the cure shows.
+        // Probe a known duplicate every time, so that a fix shows promptly.
         let is_due =
             self.picture.rival.is_some() || self.asked.is_none_or(|at| now.since(at) >= RIVALS_MS);
         let direct = is_due && table.servers.iter().any(|it| it.method == Method::Direct);
@@ -114,7 +114,7 @@ impl News {
         })
     }
 
-    /// Takes the answer. Says whether something is different.
+    /// Applies a query result. Returns whether the status changed.
     pub(super) fn answered(&mut self, answer: Answer) -> bool {
         let last = self.picture.clone();
         if let Some(rival) = answer.rival {
@@ -130,7 +130,8 @@ impl News {
     }
 }
 
-/// With direct routing real servers have the address, too. One that says so on the network takes clients away from this node.
+/// Returns the MAC of another host that answers ARP for the virtual address. With direct routing,
+/// real servers also hold it and would divert clients by answering.
 async fn rival(table: &Table) -> Option<String> {
     let seen = Kernel::connect().ok()?.seen(None).await.ok()?;
     for front in &table.fronts {
@@ -153,7 +154,7 @@ async fn rival(table: &Table) -> Option<String> {
     None
 }
 
-/// With NAT the kernel must forward, and does not by itself.
+/// Returns the forwarding sysctl if NAT needs it and it is off, which is the kernel default.
 fn not_forwarded(table: &Table) -> Option<String> {
     let mut servers = table.servers.iter();
     let by_nat = servers.find(|server| server.method == Method::Nat)?;

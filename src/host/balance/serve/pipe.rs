@@ -1,4 +1,4 @@
-//! Named pipes that get a line for each change, as keepalived's `lvs_notify_fifo`.
+//! FIFOs that receive a line for each state change, like keepalived's `lvs_notify_fifo`.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use nix::errno::Errno;
 
 use crate::process::pipe::write_line;
 
-/// Writes a line to each of them. Those that are missing are made.
+/// Writes a line to each FIFO, creating missing ones.
 pub(super) fn write(pipes: &[String], line: &str) {
     for pipe in pipes {
         match write_line(Path::new(pipe), line) {
@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reader_gets_lines_and_nobody_is_waited_for() {
+    fn fifo_writes_reach_reader_and_never_block() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("told").to_string_lossy().into_owned();
         write(std::slice::from_ref(&path), "VS [192.0.2.100]:tcp:80 DOWN");

@@ -1,7 +1,9 @@
-//! Connections that other directors shall know of, so that they go on when the address moves. The kernel has one such thing for all
-//! virtual servers of a network namespace: it begins with the first that wants it, and ends with the last.
+//! Connection synchronization between directors, so that connections survive a failover. The kernel
+//! has one setting per network namespace: it starts with the first virtual server that requests it
+//! and stops with the last.
 //!
-//! Who has the address of a virtual server tells, and who does not listens. With addresses on several nodes a node may do both.
+//! A node that holds a virtual address sends, and one that does not receives. With addresses on
+//! several nodes, a node may do both.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,32 +12,32 @@ use tokio::sync::watch;
 
 use crate::balance::plane::{Plane, Roles, SyncDaemon};
 
-/// Until the kernel is asked again that refused: the interface may come.
+/// Retry delay after a kernel error; the interface may appear later.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// What one virtual server wants.
+/// Synchronization request of one virtual server.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Wish<'a> {
     pub(super) name: &'a str,
     pub(super) sync: &'a SyncDaemon,
-    /// Whether its address is on this node; none where nobody knows it.
+    /// Whether its address is on this node; `None` if unknown.
     pub(super) is_here: Option<bool>,
 }
 
 type Wanted = Option<(SyncDaemon, Roles)>;
 
-/// What holds for the node.
+/// Synchronization state of the node.
 #[derive(Debug, Default)]
 pub(super) struct Sharing {
     wanted: Wanted,
-    /// Whose words count, and who has others.
+    /// The virtual server whose settings apply, and those with conflicting settings.
     first: String,
     others: Vec<String>,
     hand: Option<(watch::Sender<Wanted>, watch::Receiver<Option<String>>)>,
 }
 
 impl Sharing {
-    /// Carries out what follows from all of them. `busy` is held until the kernel has it.
+    /// Applies the combined requests. `busy` is held until the kernel is updated.
     pub(super) fn want<'a>(
         &mut self,
         wishes: impl Iterator<Item = Wish<'a>>,
@@ -63,12 +65,12 @@ impl Sharing {
         let _ = sender.send(wanted);
     }
 
-    /// Who holds `busy` although there may be nothing to do.
+    /// Returns the number of tasks that hold `busy` even when idle.
     pub(super) fn hands(&self) -> usize {
         usize::from(self.hand.is_some())
     }
 
-    /// Why the connections of a virtual server are not shared as it wants it.
+    /// Returns why a virtual server's connections are not synchronized as configured.
     pub(super) fn trouble(&self, name: &str) -> Option<String> {
         if self.others.iter().any(|other| other == name) {
             return Some(format!(
@@ -81,7 +83,7 @@ impl Sharing {
     }
 }
 
-/// The words of the first count for all.
+/// Combines the requests. The settings of the first apply to all.
 fn all(wishes: &[Wish<'_>]) -> Wanted {
     let first = wishes.first()?;
     let roles = Roles {
@@ -135,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_the_address_tells_and_the_others_listen() {
+    fn address_holder_sends_and_others_receive() {
         let (one, two) = (sync("eth1"), sync("eth2"));
         let roles = |places: &[Option<bool>]| {
             let wishes: Vec<_> = places

@@ -1,4 +1,5 @@
-//! What the cluster knows of virtual servers: attributes of this node, set by `attrd_updater`. While the daemon is away they wait.
+//! Publishes virtual server status as node attributes through `attrd_updater`. Updates are retried
+//! while the daemon is down.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,24 +12,24 @@ use tokio::time::Instant;
 use crate::process::{self, How, Spec};
 
 const LIMIT: Duration = Duration::from_secs(10);
-/// Until one that was not taken is said again.
+/// Delay before retrying a failed update.
 const AGAIN: Duration = Duration::from_secs(1);
-/// All are said again so often: a daemon that began anew may know none.
+/// Interval for resending all attributes, since a restarted daemon may have lost them.
 const REFRESH: Duration = Duration::from_secs(60);
-/// At our end, those that nobody takes are given up after so many tries.
+/// Maximum retries of pending updates at shutdown.
 const LAST_TRIES: u32 = 5;
 
-/// Attributes and their values; none deletes it.
+/// Attribute values by name; `None` deletes the attribute.
 pub(super) type Attributes = BTreeMap<String, Option<String>>;
 
-/// Says what changed. Ends when the sender is gone and all is said.
+/// Publishes changes. Returns once the sender is dropped and all updates are sent.
 pub(super) async fn run(mut wants: watch::Receiver<Attributes>, _busy: Arc<()>) {
     let mut said = Attributes::new();
     let mut tries = 0;
     let mut refresh = Instant::now() + REFRESH;
     loop {
         if Instant::now() >= refresh {
-            // Those that were deleted stay so.
+            // Deletions need no refresh.
             said.retain(|_, value| value.is_none());
             refresh = Instant::now() + REFRESH;
         }
@@ -56,7 +57,7 @@ pub(super) async fn run(mut wants: watch::Receiver<Attributes>, _busy: Arc<()>) 
     }
 }
 
-/// One program for all of them: the checks wait while it is started.
+/// Sends all updates in one invocation, because spawning a process delays the checks.
 async fn say(news: &Attributes) -> bool {
     let Some(program) = find() else { return false };
     let mut spec = Spec::new(program).arg("--lines").timeout(LIMIT);
@@ -66,10 +67,10 @@ async fn say(news: &Attributes) -> bool {
 }
 
 fn lines(news: &Attributes) -> String {
-    // What rules read goes first.
+    // Attributes that rules depend on go first.
     let (rest, first): (Vec<_>, Vec<_>) = news.iter().partition(|(name, _)| name.starts_with('#'));
     let line = |(name, value): (&String, &Option<String>)| match value {
-        // A server may have said more than a line.
+        // A value may contain multi-line server output.
         Some(value) => format!("{name}={}\n", value.replace('\n', " ")),
         None => format!("{name}\n"),
     };
@@ -88,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_is_a_line_and_what_rules_read_goes_first() {
+    fn one_line_per_attribute_with_rule_attributes_first() {
         let value = |text: &str| Some(text.to_owned());
         let news = [("#lb-a", value("{}")), ("lb-a", value("1")), ("lb-b", None)];
         let news = news.map(|(name, value)| (name.to_owned(), value));

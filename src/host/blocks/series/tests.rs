@@ -4,7 +4,7 @@ fn nothing(_: &str, _: &str) -> Result<Vec<Text>, String> {
     Ok(Vec::new())
 }
 
-/// A tree as lines, those in blocks behind blanks.
+/// Renders a tree as indented lines.
 fn lines(items: &[Item], depth: usize, out: &mut Vec<String>) {
     for item in items {
         out.push(format!("{}{}", " ".repeat(depth), item.text()));
@@ -25,9 +25,9 @@ fn wrong(text: &str) -> String {
     broken.to_string()
 }
 
-/// What keepalived makes of the same lines.
+/// The expected results are keepalived's.
 #[test]
-fn a_line_for_each_value() {
+fn line_is_repeated_for_each_value() {
     for (text, made) in [
         ("~SEQ(A,3) a${A}", "a1 a2 a3"),
         ("~SEQ(A,-2) a${A}", "a-1 a-2"),
@@ -49,7 +49,7 @@ fn a_line_for_each_value() {
 }
 
 #[test]
-fn a_name_of_several_lines_stays_lines() {
+fn multi_line_variable_expands_to_lines() {
     let text = "$RS= \\\n server ${N}.${M} { \\\n  weight 1 \\\n }\n\
                 $VS= \\\n virtual $N { \\\n $M=1 \\\n $RS \\\n $M=2 \\\n $RS \\\n }\n\
                 ~SEQ(N,1,2) $VS\nlast\n";
@@ -68,12 +68,12 @@ fn a_name_of_several_lines_stays_lines() {
         .chain(["last".to_owned()])
         .collect();
     assert_eq!(of(text), all);
-    // A blank line ends it, and elsewhere a \ at the end of a line means nothing.
+    // A blank line ends a definition; elsewhere a trailing \ is ignored.
     assert_eq!(of("$A= \\\n one \\\n\nb \\\nc\n$A\n"), ["b", "c", "one"]);
 }
 
 #[test]
-fn names_are_replaced_when_they_are_used() {
+fn variables_are_resolved_on_use() {
     let text = "$A=10.${B}.1\n$B=1\nx ${A}/24\n$B=2\nx ${A}/24\n$IF=@lb2\n$IF never\ny $B.5 $NOPE ${B}\"${B} c\"\n";
     assert_eq!(
         of(text),
@@ -97,7 +97,7 @@ fn names_are_replaced_when_they_are_used() {
 }
 
 #[test]
-fn what_makes_too_many_lines_is_refused() {
+fn rejects_invalid_or_excessive_expansion() {
     for (text, says) in [
         (
             "~SEQ(A,1,70000) a",

@@ -1,8 +1,10 @@
-//! How the host that gets the address finds those that had it: it asks everybody on the wire, and is told Ethernet addresses.
+//! Keeper discovery: the new host of an address queries the link and learns the MAC addresses of
+//! its previous hosts.
 //!
-//! With IPv4 these are an ARP probe and its answers. With IPv6 who says that it has an address makes the kernel of the new host believe
-//! in a duplicate. So the answer is about the old host's own address, and question and answer name the one that moves in an option for
-//! experiments (RFC 4727), which everybody else passes over.
+//! IPv4 uses an ARP probe and its replies. With IPv6, advertising the address would make the new
+//! host's kernel detect a duplicate. The reply therefore advertises the old host's own address, and
+//! both messages carry the moving address in an experimental option (RFC 4727) that other hosts
+//! ignore.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -15,10 +17,10 @@ use crate::clock::Mono;
 use crate::net::garp::{self, Mac, Wire};
 use crate::net::{Seen, SeenLink};
 
-/// How often is asked, also where somebody answers at once and where nobody does, and how long each answer may take.
+/// Minimum and maximum number of queries, and the wait for replies to each.
 const QUESTIONS: std::ops::Range<u32> = 2..4;
 const ANSWER_MS: u64 = 50;
-/// Who waits for a message looks up so often.
+/// Socket read timeout.
 const LOOK_UP: Duration = Duration::from_millis(20);
 
 const SOLICITATION: u8 = 135;
@@ -26,25 +28,28 @@ const ADVERTISEMENT: u8 = 136;
 const ROUTER: u8 = 0x80;
 const SOLICITED: u8 = 0x40;
 const OVERRIDE: u8 = 0x20;
-/// Length in units of 8 bytes, and what tells it from experiments of others.
+/// Option header: type, length in units of 8 bytes, and a tag that distinguishes it from other
+/// experiments.
 const OPTION: [u8; 8] = [253, 3, b'd', b'r', b'a', b'i', b'n', b'1'];
 
-/// Who gets the answer.
+/// Sender of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Asker {
     mac: Mac,
     at: Option<SocketAddr>,
 }
 
-/// Hears and speaks about one address on one interface.
+/// Discovery socket for one address on one interface.
 pub(super) enum Line {
     V4(Wire, Ipv4Addr),
     V6(Neighbours),
 }
 
 impl Line {
+    /// Opens the socket.
+    ///
     /// # Errors
-    /// The interface can't be used, or that is not permitted.
+    /// Fails if the interface is unusable or permission is denied.
     pub(super) fn open(seen: &Seen, link: &SeenLink, ip: IpAddr) -> io::Result<Self> {
         match ip {
             IpAddr::V4(ip) => {
@@ -55,7 +60,7 @@ impl Line {
         }
     }
 
-    /// Asks for hosts that had the address and keep some of its connections.
+    /// Finds previous hosts of the address that still have connections.
     pub(super) fn find(&mut self) -> io::Result<BTreeSet<Mac>> {
         let mut keepers = BTreeSet::new();
         for asked in 0..QUESTIONS.end {
@@ -77,7 +82,7 @@ impl Line {
         Ok(keepers)
     }
 
-    /// Waits a moment for somebody who asks.
+    /// Waits briefly for a query.
     pub(super) fn asker(&mut self) -> Option<Asker> {
         match self {
             Self::V4(wire, ip) => wire.asker(*ip).map(|mac| Asker { mac, at: None }),
@@ -85,10 +90,10 @@ impl Line {
         }
     }
 
-    /// Tells who asked, and nobody else, that connections are kept here.
+    /// Sends a unicast reply that this host still has connections.
     ///
     /// # Errors
-    /// The answer did not leave.
+    /// Fails if the reply cannot be sent.
     pub(super) fn answer(&mut self, asker: &Asker) -> io::Result<()> {
         match self {
             Self::V4(wire, ip) => wire.answer(*ip, asker.mac).map_err(io::Error::other),
@@ -97,14 +102,14 @@ impl Line {
     }
 }
 
-/// The neighbour messages of one interface.
+/// Neighbour discovery socket of one interface.
 pub(super) struct Neighbours {
-    /// A socket for ICMPv6.
+    /// Raw ICMPv6 socket.
     socket: UdpSocket,
     ip: Ipv6Addr,
     link: u32,
     mac: Mac,
-    /// This machine's own address there.
+    /// This host's link-local address on the interface.
     own: Ipv6Addr,
     is_router: bool,
 }
@@ -122,7 +127,7 @@ impl Neighbours {
         })?;
         let socket = Socket::new(Domain::IPV6, Type::RAW, Some(Protocol::ICMPV6))?;
         socket.bind_device(Some(link.name.as_bytes()))?;
-        // Neighbours believe nobody whose messages may have come through a router.
+        // Neighbours ignore messages whose hop limit shows that they may have been routed.
         socket.set_multicast_hops_v6(255)?;
         socket.set_unicast_hops_v6(255)?;
         socket.set_multicast_loop_v6(false)?;
@@ -162,7 +167,7 @@ impl Neighbours {
         let SocketAddr::V6(at) = from else {
             return None;
         };
-        // Who is not on this wire has no such address.
+        // Only an on-link sender has a link-local address.
         let asks = said.kind == SOLICITATION && at.ip().is_unicast_link_local();
         (asks && said.names == Some(self.ip)).then_some(Asker {
             mac: said.mac,
@@ -178,17 +183,17 @@ impl Neighbours {
     }
 }
 
-/// The group in which whoever has the address is (RFC 4291, 2.7.1).
+/// Returns the solicited-node multicast group of the address (RFC 4291, 2.7.1).
 fn group_of(ip: Ipv6Addr) -> Ipv6Addr {
     let [.., a, b] = ip.segments();
     Ipv6Addr::new(0xff02, 0, 0, 0, 0, 1, 0xff00 | (a & 0xff), b)
 }
 
-/// Without its checksum, which the kernel fills in.
+/// Builds a message without the checksum, which the kernel fills in.
 fn message(kind: u8, flags: u8, target: Ipv6Addr, mac: Mac, names: Ipv6Addr) -> Vec<u8> {
     let mut message = vec![kind, 0, 0, 0, flags, 0, 0, 0];
     message.extend(target.octets());
-    // The sender's Ethernet address in a question, the target's in an answer.
+    // Source link-layer address in a solicitation, target link-layer address in an advertisement.
     message.extend([if kind == SOLICITATION { 1 } else { 2 }, 1]);
     message.extend(mac);
     message.extend(OPTION);
@@ -196,12 +201,12 @@ fn message(kind: u8, flags: u8, target: Ipv6Addr, mac: Mac, names: Ipv6Addr) -> 
     message
 }
 
-/// What a neighbour message says.
+/// A parsed neighbour discovery message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Said {
     kind: u8,
     mac: Mac,
-    /// The address in the option of ours.
+    /// The address in the drain option.
     names: Option<Ipv6Addr>,
 }
 
@@ -219,7 +224,7 @@ impl Said {
             match option {
                 1 | 2 if units == 1 => mac = Mac::try_from(&this[2..]).ok(),
                 _ if this.starts_with(&OPTION) => names = address(&this[OPTION.len()..]),
-                // A message with an empty option is none (RFC 4861, 7.1).
+                // A zero-length option makes the message invalid (RFC 4861, 7.1).
                 _ if units == 0 => return None,
                 _ => {}
             }
@@ -238,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn questions_and_answers_name_the_address() {
+    fn queries_and_replies_carry_address() {
         let (ip, own): (Ipv6Addr, Ipv6Addr) = (
             "2001:db8::12:3456".parse().unwrap(),
             "fe80::1".parse().unwrap(),
@@ -257,7 +262,7 @@ mod tests {
                 let cut = Said::read(&message[..len]);
                 assert!(cut.is_none_or(|cut| cut.names.is_none()), "{len}");
             }
-            // Neighbours who know nothing of it.
+            // A message from a neighbour that does not use the option.
             let plain = Said::read(&message[..32]).unwrap();
             assert_eq!(
                 plain,

@@ -1,7 +1,9 @@
-//! The host that gets the address. Connections that it did not begin belong to one that had it: their packets go on there, unchanged but
-//! for their Ethernet addresses, before this machine's own network sees them. Where several had it one after the other, each gets them.
+//! Draining on the new host. Connections that did not start here belong to a previous host, so
+//! their packets are forwarded there at ingress, with only the MAC addresses rewritten. If there
+//! are several previous hosts, each gets a copy.
 //!
-//! The kernel ends this by itself when the time for it is over. The watcher only makes it end earlier, and nothing breaks without it.
+//! The kernel stops forwarding when the drain time expires. The watcher only ends it earlier and is
+//! not required.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -18,13 +20,14 @@ use crate::net::nft::Nft;
 use crate::net::{Seen, SeenLink};
 use crate::vip::param::Param;
 
-/// Between two questions whether it still keeps any, and how many may stay without answer.
+/// Interval between keeper queries, and the number of unanswered ones that ends forwarding.
 const PAUSE: Duration = Duration::from_secs(1);
 const MISSED: u32 = 3;
-/// Connections that are known as this machine's own.
+/// Maximum number of connections recorded as local.
 const OURS: u32 = 1_048_576;
 
-/// Before the address is set: looks for who had it, and sends there what it keeps. False where nobody has anything to keep.
+/// Finds the keepers and sets up forwarding to them. Call before adding the address. Returns false
+/// if there is no keeper.
 pub(crate) async fn arrive(
     param: &Param,
     ip: IpAddr,
@@ -51,9 +54,10 @@ pub(crate) async fn arrive(
     Ok(true)
 }
 
-/// Removes the table when nobody has anything more to keep, or the old hosts are lost: clients are reset then, and need not wait.
+/// Removes the table once no keeper responds, because its connections have closed or its host is
+/// down. Remaining clients then get a reset instead of waiting.
 pub(crate) async fn watch(param: &Param, ip: IpAddr) -> io::Result<()> {
-    // As the keeper.
+    // Detach from the agent's session, as the keeper does.
     let _ = rustix::process::setsid();
     let nft = Nft::find()?;
     let until = Mono::now().plus(u64::from(param.drain_s) * 1000);
@@ -68,7 +72,7 @@ pub(crate) async fn watch(param: &Param, ip: IpAddr) -> io::Result<()> {
     forget(ip).await
 }
 
-/// Asks once more, on the interface where the table has its hook.
+/// Queries for keepers on the interface that the table is attached to.
 async fn is_kept(nft: &Nft, ip: IpAddr) -> io::Result<bool> {
     let listed = nft
         .ask(&["-t", "list", "table", "netdev", &name(ip)])
@@ -95,8 +99,9 @@ pub(crate) async fn forget(ip: IpAddr) -> io::Result<()> {
     }
 }
 
-/// What neither begins a connection nor belongs to one of `ours` goes to the keepers, as long as the address is in the set `moved`.
-/// Entries of `ours` last longer than that. The table replaces an older one.
+/// Renders the table, which replaces any older one. While the address is in the set `moved`,
+/// packets that neither open a connection nor belong to one in `ours` go to the keepers. Entries in
+/// `ours` outlast `moved`.
 fn table(
     ip: IpAddr,
     nic: &str,

@@ -1,5 +1,6 @@
-//! The host that had the address. It goes on with open connections, on `lo`, where nobody who asks the network for the address is
-//! answered. The keeper tells the address's new host where these connections are, and ends with the last of them.
+//! Draining on the old host. Open connections continue with the address on `lo`, where it does not
+//! answer ARP or NDP. The keeper process tells the new host where these connections are, and exits
+//! after the last one closes.
 
 use std::fs::{self, File};
 use std::io;
@@ -19,16 +20,17 @@ use crate::ocf::Env;
 use crate::vip::announce;
 use crate::vip::param::Param;
 
-/// The new host needs a moment to ask; before that, no connection is no reason to end.
+/// Minimum lifetime of a keeper, even without connections, so that the new host can find it.
 const AT_LEAST_MS: u64 = 3000;
-/// Between two looks at the connections.
+/// Interval between connection checks.
 const LOOK_MS: u64 = 1000;
-/// How long a keeper may take to begin.
+/// Startup timeout of the keeper.
 const BEGIN_MS: u64 = 2000;
-/// What it writes when it can be asked; no interface has such a name.
+/// Written to the state file once the keeper is ready. It is not a valid interface name.
 const READY: &str = "/ready";
 
-/// Takes the address from its interface and leaves it on `lo`, with a keeper beside it. False when there is nothing to keep.
+/// Puts the address on `lo`, ahead of its removal from the interface, and starts a keeper. Returns
+/// false if there is nothing to keep.
 pub(crate) async fn leave(
     kernel: &Kernel,
     env: &Env,
@@ -67,12 +69,12 @@ pub(crate) async fn leave(
         .truncate(true)
         .write(true)
         .open(&path)?;
-    // The keeper inherits the lock: as long as it is held, somebody keeps.
+    // The keeper inherits the lock, which shows that it is running.
     state.try_lock()?;
     let kept = async {
         fs::write(&path, &link.name)?;
         silence(ip).await?;
-        // Those before this host, which keep some, too, are asked by the new one.
+        // The new host finds earlier keepers itself, so stop forwarding to them.
         forget(ip).await?;
         let moved = kernel.apply(&Step::Add(on_loopback(lo, ip))).await;
         moved.map_err(io::Error::other)?;
@@ -86,7 +88,7 @@ pub(crate) async fn leave(
     Ok(true)
 }
 
-/// Waits for the keeper: the new host asks soon, and not for long.
+/// Waits until the keeper is ready, since the new host queries soon and only briefly.
 async fn begun(path: &Path) -> io::Result<()> {
     let until = Mono::now().plus(BEGIN_MS);
     while !fs::read_to_string(path)?.ends_with(READY) {
@@ -105,7 +107,7 @@ fn on_loopback(lo: &SeenLink, ip: IpAddr) -> NewAddress {
         prefix: if ip.is_ipv4() { 32 } else { 128 },
         label: None,
         broadcast: None,
-        // This machine's own new connections shall not come from it.
+        // New outgoing connections must not use it as their source.
         preferred_s: Some(0),
         valid_s: None,
         proto: None,
@@ -114,14 +116,14 @@ fn on_loopback(lo: &SeenLink, ip: IpAddr) -> NewAddress {
     }
 }
 
-/// Whether a keeper is at work here.
+/// Whether a keeper is running on this host.
 pub(crate) fn is_kept(env: &Env, param: &Param) -> bool {
     let file = path(env, param).and_then(|path| File::open(path).ok());
     file.is_some_and(|file| file.try_lock().is_err())
 }
 
-/// Ends what an earlier move has left here: the address comes back, or its keeper was killed. Connections go on if the address is on
-/// its interface by now.
+/// Cleans up after an earlier move, when the address returns or its keeper was killed. Connections
+/// survive if the address is already back on its interface.
 pub(crate) async fn reclaim(
     kernel: &Kernel,
     env: &Env,
@@ -159,9 +161,9 @@ async fn off_loopback(kernel: &Kernel, ip: IpAddr) -> io::Result<()> {
     Ok(())
 }
 
-/// The keeper's life. Its standard input is the file whose lock says that it lives.
+/// Main loop of the keeper. Its standard input is the locked state file.
 pub(crate) async fn keep(env: &Env, param: &Param, ip: IpAddr) -> io::Result<()> {
-    // Out of the session and process group of the agent that started us: their end is not ours.
+    // Detach from the agent's session and process group, so that the keeper survives it.
     let _ = rustix::process::setsid();
     let state = io::stdin().as_fd().try_clone_to_owned()?;
     let Some(path) = path(env, param) else {
@@ -178,11 +180,11 @@ pub(crate) async fn keep(env: &Env, param: &Param, ip: IpAddr) -> io::Result<()>
     let mut look = began.plus(AT_LEAST_MS);
     while Mono::now() < until {
         if let Some(asker) = line.asker() {
-            // Who got no answer asks again.
+            // An unanswered query is repeated.
             drop(line.answer(&asker));
         }
         if !is_same(&path, &state) {
-            // The address is back; whoever brought it has cleaned up.
+            // The address is back, and the agent that started it has cleaned up.
             return Ok(());
         }
         if Mono::now() >= look {
@@ -195,7 +197,7 @@ pub(crate) async fn keep(env: &Env, param: &Param, ip: IpAddr) -> io::Result<()>
     reclaim(&kernel, env, param, ip).await
 }
 
-/// Whether the path still leads to the file.
+/// Whether the path still refers to the open file.
 fn is_same(path: &Path, file: &OwnedFd) -> bool {
     let here = rustix::fs::fstat(file).map(|s| (s.st_dev, s.st_ino));
     rustix::fs::stat(path)
@@ -203,8 +205,9 @@ fn is_same(path: &Path, file: &OwnedFd) -> bool {
         .is_ok_and(|there| Ok(there) == here)
 }
 
-/// Has this machine say nothing of an address that is on `lo`: it neither answers who asks for it, nor names it when it asks for a
-/// neighbour, which with IPv6 no machine does. And it resets no connection that it does not know, which another host may keep.
+/// Hides an address on `lo`: this host neither answers ARP requests for it nor uses it as the
+/// sender of its own (IPv6 needs neither rule). It also sends no resets for unknown connections,
+/// which another host may be keeping.
 async fn silence(ip: IpAddr) -> io::Result<()> {
     let (name, family) = (name(ip), family(ip));
     let mut text = format!(
@@ -238,7 +241,7 @@ table arp {name} {{
     Ok(Nft::find()?.apply(text).await?)
 }
 
-/// Takes [`silence`] back.
+/// Reverts [`silence`].
 async fn speak(ip: IpAddr) -> io::Result<()> {
     let (nft, name) = (Nft::find()?, name(ip));
     let families: &[&str] = match ip {

@@ -1,15 +1,20 @@
-//! A planned move that ends no connection: the host that had the address goes on with those it has, and the one that gets it begins
-//! all new ones. // spec keepalived §6.2
+//! Connection draining during a planned move: the old host keeps serving its open connections while
+//! the new host accepts all new ones. // spec keepalived §6.2
 //!
 //! ```text
-//! old host: migrate_to    address from the interface to lo, where nobody asks for it   keeper answers "I still have some"
-//! new host: migrate_from  asks on the wire who still has some                          what it did not begin goes there
+//! old host: migrate_to    moves the address to lo and hides it   keeper answers discovery queries
+//! new host: migrate_from  discovers keepers on the link          forwards old connections to them
 //! ```
-//! Nobody is told who the other is: the keeper's answer has its Ethernet address, which is all that is needed. Where no answer comes
-//! the address moves as ever. Both ends are processes of their own, and each ends by itself when the other is lost.
-//! Enters: `migrate_to` and `migrate_from` of an address with `drain`; TCP connections of this machine.
-//! Leaves: steps for the address, a table of nftables, frames.
-//! May touch: netlink, packet sockets, the program `nft`, files of its own processes.
+//!
+//! Neither side is configured with its peer: the keeper's reply carries its MAC address, which is
+//! all that is needed. Without a reply, the address moves as usual. Each side is a separate process
+//! that exits by itself if the other is lost.
+//!
+//! Inputs: `migrate_to` and `migrate_from` of an address with `drain`; local TCP connections.
+//!
+//! Outputs: address changes, an nftables table, frames.
+//!
+//! Side effects: netlink, packet sockets, `nft`, state files of its helper processes.
 
 mod ask;
 mod forward;
@@ -21,12 +26,12 @@ use std::net::IpAddr;
 pub(super) use forward::{arrive, forget, watch};
 pub(super) use keeper::{is_kept, keep, leave, reclaim};
 
-/// The name of an address's tables, in which `nft` takes no colons.
+/// Returns the table name for an address. `nft` allows no colons in names.
 fn name(ip: IpAddr) -> String {
     format!("systole_drain_{ip}").replace(':', "_")
 }
 
-/// How `nft` calls the address's family.
+/// Returns the `nft` family of the address.
 fn family(ip: IpAddr) -> &'static str {
     if ip.is_ipv4() { "ip" } else { "ip6" }
 }

@@ -1,20 +1,20 @@
-//! Open TCP connections of an address, from `/proc/net/tcp` and `tcp6`. Services that listen on both families at once have those of
-//! IPv4 in the latter, too.
+//! Lists the open TCP connections of an address from `/proc/net/tcp` and `tcp6`. IPv4 connections
+//! of dual-stack sockets appear in the latter.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// Established, and those of which one side has ended.
+/// TCP states that count as open: established or half-closed.
 const OPEN: [&str; 5] = ["01", "04", "05", "08", "09"];
 
-/// One connection: the port here, and the client.
+/// One connection: local port and client address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Open {
     pub(super) port: u16,
     pub(super) client: SocketAddr,
 }
 
-/// Those that clients elsewhere have to the address.
+/// Returns the connections of remote clients to the address.
 pub(super) fn of(ip: IpAddr) -> io::Result<Vec<Open>> {
     let mut open = read(&std::fs::read_to_string("/proc/net/tcp")?, ip);
     // A kernel without IPv6 has no such file.
@@ -36,7 +36,8 @@ fn read(table: &str, ip: IpAddr) -> Vec<Open> {
     table.lines().skip(1).filter_map(line).collect()
 }
 
-/// `0100007F:1F90`: the address in numbers of this machine, 32 bits each, the port as people write it.
+/// Parses `0100007F:1F90`: the address as 32-bit words in native byte order, and the port in plain
+/// hex.
 fn address(text: &str) -> Option<SocketAddr> {
     let (ip, port) = text.split_once(':')?;
     let mut bytes = Vec::with_capacity(16);
@@ -57,7 +58,7 @@ mod tests {
 
     #[test]
     #[cfg(target_endian = "little")]
-    fn open_connections_of_one_address() {
+    fn lists_open_connections_of_address() {
         let table = "  sl  local_address rem_address   st tx_queue rx_queue
    0: 00000000:0050 00000000:0000 0A 00000000:00000000 00:00000000 00000000
    1: 6400090A:0050 0100090A:C350 01 00000000:00000000 00:00000000 00000000

@@ -1,4 +1,4 @@
-//! Text in: links and addresses as lines, parameters as words. Text out: steps.
+//! Tests of the planner, with kernel state, parameters and resulting steps written as text.
 
 use std::collections::BTreeMap;
 
@@ -169,7 +169,7 @@ fn stop_keeps_other_addresses() {
 }
 
 #[test]
-fn monitor_sees_address_label_and_link() {
+fn monitor_checks_address_label_and_link() {
     let health = |param: &str, kernel: &str| match check(&wanted(param), &seen(kernel)) {
         Health::Running { link } => format!("running {link}"),
         Health::NotRunning { reason } => format!("not running: {reason}"),

@@ -1,4 +1,4 @@
-//! The tables of the spec row by row, and two speakers against each other on a bad network.
+//! Tests of each row of the spec's tables, and of two speakers on an unreliable network.
 
 use proptest::prelude::*;
 
@@ -31,14 +31,14 @@ fn heard(from: &str, priority: u8) -> Event {
     }
 }
 
-/// What comes of one event.
+/// Returns the effects of one event.
 fn step(machine: &mut Machine, now_us: u64, event: Event) -> Vec<Effect> {
     let mut effects = Vec::new();
     machine.step(now_us, event, &mut effects);
     effects
 }
 
-/// Lets time pass without a word from outside; what is done, and when.
+/// Advances time without input and returns the effects with their times.
 fn alone(machine: &mut Machine, until_us: u64) -> Vec<(u64, Effect)> {
     let mut done = Vec::new();
     while let Some(at_us) = machine.wake_us().filter(|at| *at <= until_us) {
@@ -73,9 +73,9 @@ fn becomes_master_at(machine: &mut Machine) -> u64 {
         .0
 }
 
-/// The three times that were measured of keepalived, to the hundredth of a second.
+/// Matches three timeouts measured with keepalived, to 10 ms.
 #[test]
-fn patience_is_that_of_keepalived() {
+fn master_down_interval_matches_keepalived() {
     let down = |settings| becomes_master_at(&mut backup(settings)) / 10_000;
     assert_eq!(down(settings(100)), 360);
     let slow = |version| Settings {
@@ -88,7 +88,7 @@ fn patience_is_that_of_keepalived() {
 }
 
 #[test]
-fn backup_obeys_by_the_table() {
+fn backup_handles_adverts_per_spec() {
     for (other, preempt, begins_anew) in [
         (heard("192.0.2.1", 101), true, true),
         (heard("192.0.2.9", 100), true, true),
@@ -118,7 +118,7 @@ fn backup_obeys_by_the_table() {
 }
 
 #[test]
-fn master_answers_by_the_table() {
+fn master_handles_adverts_per_spec() {
     let gives_in = [Effect::Drop].as_slice();
     let stays = [Effect::Advertise(100), Effect::Announce].as_slice();
     for (other, expected) in [
@@ -160,7 +160,7 @@ fn master_answers_by_the_table() {
 }
 
 #[test]
-fn ends_and_faults_by_the_table() {
+fn stop_and_fault_follow_spec() {
     let farewell = [Effect::Advertise(0), Effect::Drop].as_slice();
     let unfit = || Event::Unfit("no link".to_owned());
     for (event, of_master) in [
@@ -187,7 +187,7 @@ fn ends_and_faults_by_the_table() {
 }
 
 #[test]
-fn new_priority_stands_in_the_next_advert() {
+fn new_priority_applies_to_next_advert() {
     let mut machine = master(settings(100));
     assert_eq!(step(&mut machine, 1, Event::Configured(settings(120))), []);
     assert_eq!(alone(&mut machine, S), [(S, Effect::Advertise(120))]);
@@ -212,7 +212,7 @@ fn preemption_can_be_delayed() {
         }
         step(&mut machine, second * S, heard("192.0.2.1", 9));
     }
-    // Adverts at 1 and 2 s are obeyed, the one at 3 s comes when the delay is over.
+    // The adverts at 1 s and 2 s reset the timer; the one at 3 s comes after the delay.
     let Some(next) = machine.wake_us() else {
         panic!("ended")
     };
@@ -267,7 +267,7 @@ fn a_silent_master_that_answers_keeps_its_addresses() {
     assert!(done.iter().filter(|(_, e)| *e == Effect::Ask).count() == 3);
     assert_eq!(*machine.state(), State::Master, "nobody answers any more");
 
-    // One that we hear, and that is less, is not asked for: it gives in when it hears us.
+    // A lower-priority master that is still heard is not probed: it yields to our advert.
     let mut machine = backup(asking);
     for half in 1..8 {
         let now_us = half * S / 2;
@@ -282,7 +282,7 @@ fn a_silent_master_that_answers_keeps_its_addresses() {
 }
 
 #[test]
-fn who_was_held_up_listens_first() {
+fn stalled_speaker_listens_before_becoming_master() {
     let mut late = master(Settings {
         ask: true,
         ..settings(100)
@@ -298,7 +298,7 @@ fn who_was_held_up_listens_first() {
     assert_eq!(*waiting.state(), State::Contested(MAC));
 }
 
-/// Two speakers and what is under way between them.
+/// Two speakers and the messages in flight between them.
 struct World {
     machines: [Machine; 2],
     has_addresses: [bool; 2],
@@ -312,7 +312,7 @@ impl World {
         self.random() % 100 < percent
     }
 
-    /// SplitMix64: the same seed is the same run.
+    /// SplitMix64, so that a seed reproduces a run.
     fn random(&mut self) -> u64 {
         self.seed = self.seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.seed;
@@ -409,7 +409,7 @@ proptest! {
             world.step(who, Event::Fit, true);
         }
         world.run(60 * S, true);
-        // What is late arrives within 3 s; then everybody has waited once.
+        // Delayed messages arrive within 3 s; then every speaker's timer expires once.
         world.run(75 * S, false);
         for _ in 0..50 {
             let until_us = world.now_us + S / 10;
@@ -422,9 +422,9 @@ proptest! {
     }
 }
 
-/// An election is lost for all when it is lost for one, and won for all when one wins.
+/// The members of a sync group win or lose an election together.
 #[test]
-fn those_who_change_together_follow() {
+fn sync_group_members_follow_each_other() {
     let mut machine = master(settings(100));
     let waits = Event::Others(Others::Wait);
     let lets_go = [Effect::Advertise(0), Effect::Drop];
@@ -475,7 +475,7 @@ fn those_who_change_together_follow() {
 }
 
 #[test]
-fn who_begins_may_listen_first() {
+fn startup_delay_postpones_election() {
     let mut machine = backup(Settings {
         startup_delay_us: 5 * S,
         ..settings(255)

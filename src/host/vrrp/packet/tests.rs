@@ -1,11 +1,11 @@
-//! Frames that keepalived sent, read, and written again from its configuration. Some are here; all that were recorded lie beside the
-//! project, and are left out aloud where they are missing.
+//! Decodes frames captured from keepalived and re-encodes them from its configuration. A few are
+//! inline; the full set is outside the repository, and its test reports a skip if it is missing.
 
 use proptest::prelude::*;
 
 use super::*;
 
-/// Configuration and frame, one for each way to sign and to sum.
+/// Configuration and frame for each authentication type and checksum variant.
 const OWN: [(&str, &str); 4] = [
     (
         "virtual_router_id 51\n priority 100\n auth_type PASS\n auth_pass 1234\n virtual_ipaddress {\n 192.0.2.100/24\n }",
@@ -35,7 +35,7 @@ fn bytes(hex: &str) -> Vec<u8> {
         .collect()
 }
 
-/// What keepalived makes of its configuration, as far as an advert shows it.
+/// Derives the expected advert from a keepalived configuration.
 fn settings(conf: &str, is_v4: bool) -> (Advert, Checksum, Option<&str>) {
     let word = |name: &str| {
         conf.lines()
@@ -79,7 +79,7 @@ fn settings(conf: &str, is_v4: bool) -> (Advert, Checksum, Option<&str>) {
     (advert, form, password.filter(|_| auth == Auth::Ah))
 }
 
-/// Reads an advert, and writes the same bytes from the settings that it was made of.
+/// Decodes an advert and checks that encoding its settings gives the same bytes.
 fn both_ways(name: &str, conf: &str, frame: &[u8], is_farewell: bool) {
     let is_v4 = frame[12..14] == [8, 0];
     let packet = &frame[14..];
@@ -124,14 +124,14 @@ fn both_ways(name: &str, conf: &str, frame: &[u8], is_farewell: bool) {
 }
 
 #[test]
-fn own_frames_are_read_and_written() {
+fn inline_frames_round_trip() {
     for (conf, frame) in OWN {
         both_ways(conf, conf, &bytes(frame), false);
     }
 }
 
 #[test]
-fn recorded_frames_are_read_and_written() {
+fn recorded_frames_round_trip() {
     let Some(dir) = crate::fixtures::shared("conformance/vrrp") else {
         return;
     };
@@ -155,7 +155,7 @@ fn recorded_frames_are_read_and_written() {
 }
 
 #[test]
-fn plain_sums_of_rfc_9568_are_read() {
+fn decodes_rfc_9568_plain_checksum() {
     let (from, to) = ("192.0.2.1".parse().unwrap(), GROUP_V4.into());
     let (advert, ..) = settings("virtual_router_id 7\n priority 9\n version 3", true);
     let message = advert.message(from, to, Checksum::Plain);
@@ -175,9 +175,9 @@ fn plain_sums_of_rfc_9568_are_read() {
     assert_eq!(read, (advert, Checksum::Plain));
 }
 
-/// Whatever is cut off or turned over: an answer, never a panic, and never an advert that nobody sent.
+/// Truncation and bit flips never cause a panic or yield a different advert.
 #[test]
-fn broken_frames_are_refused() {
+fn rejects_corrupt_frames() {
     for (conf, frame) in OWN {
         let frame = bytes(frame);
         if frame[12..14] != [8, 0] {
@@ -201,9 +201,9 @@ fn broken_frames_are_refused() {
 }
 
 proptest! {
-    /// What strangers send is read to its end or refused; only what is summed rightly is an advert.
+    /// Arbitrary input is parsed or rejected; only a correct checksum yields an advert.
     #[test]
-    fn any_bytes_have_an_answer(
+    fn arbitrary_bytes_never_panic(
         mut bytes in prop::collection::vec(any::<u8>(), 0..120),
         words in 0_u8..16,
         is_signed: bool,

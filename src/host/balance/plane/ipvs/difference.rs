@@ -1,5 +1,5 @@
-//! From what the kernel has to what it shall have, in as few requests as will do: who stays is not touched, and there is always
-//! somebody to serve.
+//! Computes the minimal IPVS requests from the current to the desired state. Unchanged servers are
+//! not touched, and servers are added before others are removed.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -8,7 +8,7 @@ use super::message::{Command, Dest, Message, Service};
 use crate::balance::plane::words;
 use crate::balance::table::{Front, Method, Server, Table};
 
-/// The kernel's own, in answers.
+/// Flag that the kernel sets in responses.
 const HASHED: u32 = 2;
 
 /// A service with its real servers.
@@ -55,7 +55,7 @@ impl fmt::Display for Step {
     }
 }
 
-/// The table in the kernel's terms.
+/// Converts the table to IPVS services.
 pub(super) fn wanted(table: &Table) -> Vec<Virtual> {
     let virtual_server = |front: &Front| Virtual {
         service: service(table, *front),
@@ -98,7 +98,8 @@ fn is_v6(front: Front) -> bool {
     }
 }
 
-/// The server behind this front; none where its packets can't come there.
+/// Returns the IPVS destination for this front end, or `None` if its packets cannot reach the
+/// server.
 pub(super) fn dest(server: &Server, front: Front) -> Option<Dest> {
     if server.ip.is_ipv6() != is_v6(front) && !matches!(server.method, Method::Tunnel(_)) {
         return None;
@@ -119,18 +120,18 @@ pub(super) fn dest(server: &Server, front: Front) -> Option<Dest> {
     })
 }
 
-/// Whether both name the same one.
+/// Whether both identify the same service.
 pub(super) fn is_same(a: &Service, b: &Service) -> bool {
     let marked = matches!(a.front, Front::Mark { .. });
     a.front == b.front && (marked || a.protocol == b.protocol)
 }
 
-/// Whether both are at one place.
+/// Whether both have the same address and port.
 pub(super) fn is_at(a: &Dest, b: &Dest) -> bool {
     (a.ip, a.port) == (b.ip, b.port)
 }
 
-/// What must be asked for.
+/// Returns the requests that turn `seen` into `wanted`.
 pub(super) fn steps(wanted: &[Virtual], seen: &[Virtual]) -> Vec<Step> {
     let mut steps = Vec::new();
     for want in wanted {
@@ -208,7 +209,7 @@ mod tests {
         }
     }
 
-    /// What is asked for, one line each.
+    /// Renders the requests, one per line.
     fn change(from: &[Virtual], to: &Table) -> String {
         let steps = steps(&wanted(to), from);
         let lines: Vec<String> = steps.iter().map(Step::to_string).collect();
@@ -216,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_differs_is_asked_for() {
+    fn only_differences_are_applied() {
         let old = wanted(&table(&[("10.0.0.1", 1), ("10.0.0.2", 1), ("10.0.0.3", 1)]));
         let new = table(&[("10.0.0.4", 1), ("10.0.0.2", 1), ("10.0.0.3", 0)]);
         insta::assert_snapshot!(change(&old, &new), @"
@@ -234,11 +235,11 @@ mod tests {
     }
 
     #[test]
-    fn a_service_that_is_there_is_adopted() {
+    fn existing_service_is_adopted() {
         let mut new = table(&[("10.0.0.1", 1)]);
         let mut there = wanted(&new);
         there[0].service.flags |= HASHED;
-        // A server on this machine.
+        // A local server.
         there[0].dests[0].method = None;
         assert_eq!(change(&there, &new), "");
         new.persistence = Some(Persistence {

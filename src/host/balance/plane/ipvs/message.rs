@@ -1,4 +1,4 @@
-//! What IPVS is told and tells, as bytes. // spec keepalived §5.2
+//! Encoding and decoding of IPVS netlink messages. // spec keepalived §5.2
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -14,7 +14,7 @@ const VERSION: u8 = 1;
 const INET: u16 = 2;
 const INET6: u16 = 10;
 
-/// What is asked for.
+/// An IPVS command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Command {
@@ -32,27 +32,27 @@ pub(super) enum Command {
     SetConfig = 12,
 }
 
-/// A virtual server as the kernel knows it.
+/// The kernel's representation of a virtual server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Service {
     pub(super) front: Front,
     pub(super) protocol: Protocol,
-    /// Empty where only the service is named.
+    /// Empty if the message only identifies the service.
     pub(super) scheduler: String,
     pub(super) flags: u32,
-    /// Seconds for which a client stays; 0 without persistence.
+    /// Persistence timeout in seconds; 0 without persistence.
     pub(super) timeout_s: u32,
-    /// So many first bits of a client's address count.
+    /// Prefix length of client addresses, for persistence.
     pub(super) prefix: u8,
     pub(super) engine: Option<String>,
 }
 
-/// A real server as the kernel knows it.
+/// The kernel's representation of a real server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Dest {
     pub(super) ip: IpAddr,
     pub(super) port: u16,
-    /// Nothing in answers about a server on this machine: its packets need no way.
+    /// `None` in responses about a local server, which needs no forwarding.
     pub(super) method: Option<Method>,
     pub(super) weight: u32,
     pub(super) upper: u32,
@@ -76,7 +76,7 @@ impl Message {
         }
     }
 
-    /// A message of the sync daemons.
+    /// Builds a sync daemon message.
     pub(super) fn of_daemon(command: Command, daemon: Option<DefaultNla>) -> Self {
         Self {
             command: command as u8,
@@ -84,7 +84,7 @@ impl Message {
         }
     }
 
-    /// How long silent connections are remembered; what is not named stays.
+    /// Builds a message that sets idle timeouts. Unspecified ones stay unchanged.
     pub(super) fn of_timeouts(timeouts: Timeouts) -> Self {
         let all = [
             (4, timeouts.tcp_s),
@@ -98,18 +98,18 @@ impl Message {
         }
     }
 
-    /// The sync daemon that this message tells of.
+    /// Returns the sync daemon in this message.
     pub(super) fn daemon(&self) -> Option<Attributes> {
         self.inside(3)
     }
 
-    /// The service that this message tells of.
+    /// Returns the service in this message.
     pub(super) fn service(&self) -> Option<Service> {
         Service::read(&self.inside(1)?)
     }
 
-    /// The real server that this message tells of, and its active connections. `of` is the service that was asked about: old kernels
-    /// don't say which family its servers have, since there it can't differ.
+    /// Returns the real server in this message and its active connection count. Old kernels omit
+    /// the address family, which then equals that of the queried service `of`.
     pub(super) fn dest(&self, of: &Service) -> Option<(Dest, u32)> {
         Dest::read(&self.inside(2)?, of)
     }
@@ -317,7 +317,7 @@ pub(super) fn address_bytes(ip: IpAddr) -> Vec<u8> {
     }
 }
 
-/// Sixteen bytes for both families.
+/// Encodes an address as 16 bytes, for both families.
 fn address(kind: u16, ip: IpAddr) -> DefaultNla {
     let mut bytes = address_bytes(ip);
     bytes.resize(16, 0);
@@ -330,7 +330,7 @@ pub(super) fn nested(kind: u16, inside: &[DefaultNla]) -> DefaultNla {
     DefaultNla::new(kind | NLA_F_NESTED, bytes)
 }
 
-/// What is within a nested attribute.
+/// Contents of a nested attribute.
 pub(super) struct Attributes(Vec<(u16, Vec<u8>)>);
 
 impl Attributes {
@@ -398,9 +398,10 @@ mod tests {
         bytes
     }
 
-    /// Recorded: `ipvsadm -A -t 192.0.2.100:80 -s rr`, then `ipvsadm -a -t 192.0.2.100:80 -r 192.0.2.11:8080 -m -w 3`.
+    /// Captured from `ipvsadm -A -t 192.0.2.100:80 -s rr`, then `ipvsadm -a -t 192.0.2.100:80 -r
+    /// 192.0.2.11:8080 -m -w 3`.
     #[test]
-    fn the_kernel_gets_what_it_gets_from_ipvsadm() {
+    fn encoding_matches_ipvsadm() {
         let named = "54 00 01 80 06 00 01 00 02 00 00 00 06 00 02 00 06 00 00 00 14 00 03 00 c0 00 02 64 00 00 00 00 00 00 00 00 00 00 00 00 06 00 04 00 00 50 00 00";
         let rest =
             "0c 00 07 00 00 00 00 00 ff ff ff ff 08 00 08 00 00 00 00 00 08 00 09 00 ff ff ff ff";
@@ -423,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_read_again() {
+    fn messages_round_trip() {
         let services = [
             service("wlc"),
             Service {
@@ -474,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn broken_answers_are_nothing() {
+    fn truncated_responses_yield_no_service() {
         let whole = bytes(&Message::new(
             Command::NewService,
             Some(&service("rr")),

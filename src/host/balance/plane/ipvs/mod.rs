@@ -1,7 +1,11 @@
-//! IPVS spreads connections in the kernel itself; it is told by generic netlink.
-//! Enters: a `Table`; what the kernel has.
-//! Leaves: requests for what differs.
-//! May touch: netlink; switches below `/proc/sys/net/ipv4/vs`, when the first virtual server of a network namespace is made.
+//! IPVS data plane, configured over generic netlink.
+//!
+//! Inputs: a `Table`; the current kernel state.
+//!
+//! Outputs: requests that apply the differences.
+//!
+//! Side effects: netlink; sets sysctls under `/proc/sys/net/ipv4/vs` when creating the first
+//! virtual server of a network namespace.
 
 mod difference;
 mod message;
@@ -22,24 +26,25 @@ use difference::{Step, Virtual};
 use message::{Command, Message, Service};
 
 const SWITCHES: &str = "/proc/sys/net/ipv4/vs";
-/// How the kernel treats connections whose server is gone or drained, or whose begin another director saw. // spec keepalived §5.3
+/// Sysctls for connections whose server is removed or drained, or that started on another director.
+/// // spec keepalived §5.3
 const WANTED_SWITCHES: [&str; 3] = [
     "expire_nodest_conn",
     "expire_quiescent_template",
     "sloppy_tcp",
 ];
-/// Looks at a table that somebody else changes, too, before it is given up.
+/// Maximum attempts to apply a table that is being modified concurrently.
 const LOOKS: u32 = 3;
 
-/// The kernel's IPVS.
+/// Handle to the kernel's IPVS.
 #[derive(Debug)]
 pub(super) struct Ipvs {
-    /// The number that this kernel has given to the family.
+    /// Generic netlink family ID.
     family: u16,
 }
 
 impl Ipvs {
-    /// Nothing where the kernel has none. It loads the module itself, if there is one.
+    /// Returns `None` if the kernel lacks IPVS. The kernel loads the module on demand.
     pub(super) async fn find() -> Result<Option<Self>, PlaneError> {
         let refused = |e: io::Error| refused("ask the kernel for IPVS", &e);
         let line = Line::open(NETLINK_GENERIC).map_err(refused)?;
@@ -141,7 +146,7 @@ impl Ipvs {
         Ok(counts)
     }
 
-    /// Has the kernel tell other directors of connections, or listen to them, or neither.
+    /// Starts or stops the sync daemons that send and receive connection state.
     pub(super) async fn share(&self, sync: &SyncDaemon, roles: Roles) -> Result<(), PlaneError> {
         let line = open()?;
         let question = self.message(Message::of_daemon(Command::GetDaemon, None));
@@ -151,7 +156,7 @@ impl Ipvs {
         for (role, is_wanted) in sync::numbered(roles) {
             let is_there = seen.iter().any(|daemon| daemon.long(1) == Some(role));
             let fits = seen.iter().any(|daemon| sync::fits(daemon, role, sync));
-            // There is one for each role, and it can't be changed.
+            // There is one daemon per role, and it cannot be modified.
             if is_there && !(is_wanted && fits) {
                 self.end(&line, role, sync).await?;
             }
@@ -165,7 +170,7 @@ impl Ipvs {
         Ok(())
     }
 
-    /// Sets how long silent connections are remembered: one setting for all virtual servers of a network namespace.
+    /// Sets the idle connection timeouts, which all virtual servers of a network namespace share.
     async fn remember(
         &self,
         line: &Line<GenlMessage<Message>>,
@@ -203,7 +208,7 @@ impl Ipvs {
         Ok(told.iter().filter_map(|m| m.payload.service()).collect())
     }
 
-    /// Those that are wanted, as they are.
+    /// Returns the current kernel state of the wanted services.
     async fn seen(
         &self,
         line: &Line<GenlMessage<Message>>,
@@ -250,7 +255,8 @@ fn open() -> Result<Line<GenlMessage<Message>>, PlaneError> {
     Line::open(NETLINK_GENERIC).map_err(|e| refused("open a socket to IPVS", &e))
 }
 
-/// Who sets up the first virtual server of a machine sets these; what its admin changes later stays.
+/// Sets the sysctls. Called only for the first virtual server, so later changes by the
+/// administrator are kept.
 fn set_switches() {
     for switch in WANTED_SWITCHES {
         if let Err(error) = std::fs::write(format!("{SWITCHES}/{switch}"), "1") {

@@ -1,5 +1,5 @@
-//! Directors tell each other of their connections, so that these go on when the address moves. The kernel does it; here it is told to.
-//! // spec keepalived §5.4
+//! Configures the kernel's IPVS sync daemons, which replicate connection state between directors so
+//! that connections survive a failover. // spec keepalived §5.4
 
 use std::net::IpAddr;
 
@@ -8,12 +8,12 @@ use netlink_packet_core::DefaultNla;
 use super::message::{Attributes, address_bytes, long, nested, short, text};
 use crate::balance::plane::{Roles, SyncDaemon};
 
-/// The kernel's numbers of roles, and who has them: a "master" tells, a "backup" listens.
+/// Returns the kernel's role numbers and whether each is wanted: "master" sends, "backup" receives.
 pub(super) fn numbered(roles: Roles) -> [(u32, bool); 2] {
     [(1, roles.tells), (2, roles.listens)]
 }
 
-/// The attribute of a message for one role.
+/// Builds the daemon attribute for one role.
 pub(super) fn daemon(role: u32, sync: &SyncDaemon) -> DefaultNla {
     let mut inside = vec![
         long(1, role),
@@ -30,7 +30,7 @@ pub(super) fn daemon(role: u32, sync: &SyncDaemon) -> DefaultNla {
     nested(3, &inside)
 }
 
-/// Whether the kernel's daemon of this role does what is wanted. What is left open may be as it likes.
+/// Whether a running daemon has this role and configuration. Unset options match any value.
 pub(super) fn fits(inside: &Attributes, role: u32, sync: &SyncDaemon) -> bool {
     let group = || inside.address(5, false).or_else(|| inside.address(6, true));
     inside.long(1) == Some(role)
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_daemon_that_does_what_is_wanted_is_left_alone() {
+    fn matching_daemon_is_kept() {
         let mut sync = SyncDaemon {
             interface: "eth1".to_owned(),
             id: 51,

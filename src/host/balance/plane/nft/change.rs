@@ -1,9 +1,10 @@
-//! From the table that is there to the one that is wanted, in one transaction. Sets that are still wanted stay, with the clients and
-//! connections that they remember.
+//! Builds the transaction that turns the current table into the desired one. Sets that are still
+//! needed are kept, along with their clients and connections.
 //!
-//! `nft` prints a table in other words than it was written in, and in others again after an upgrade. So a table is not compared with
-//! what is wanted: when it has been written, it is printed once, and a digest over both texts becomes the name of an empty chain in
-//! it, its seal. Whoever changes a rule breaks the seal.
+//! `nft` lists a table differently from how it was written, and the format varies between versions,
+//! so the two cannot be compared directly. Instead, the table is listed once after writing, and a
+//! digest of both texts becomes the name of an empty chain, the *seal*. Any change to a rule
+//! invalidates the seal.
 
 use std::net::SocketAddr;
 
@@ -13,12 +14,12 @@ use super::text::{self, Family, Part};
 
 const SEAL: &str = "seal_";
 
-/// One transaction.
+/// One `nft` transaction.
 #[derive(Debug)]
 pub(super) struct Change(String);
 
 impl Change {
-    /// From what `nft` lists, if anything, to what is wanted, if anything.
+    /// Builds the transaction from the listed table to the desired one; either may be absent.
     pub(super) fn new(
         name: &str,
         family: Family,
@@ -29,7 +30,7 @@ impl Change {
         let Some(part) = wanted else {
             return Self(format!("delete table {table}\n"));
         };
-        // It may be gone since it was listed.
+        // The table may have been deleted since it was listed.
         let mut text = format!("add table {table}\nflush table {table}\n");
         let listed = listed.unwrap_or_default();
         for chain in named(listed, "chain") {
@@ -52,14 +53,14 @@ impl Change {
     }
 }
 
-/// Servers that are listed and wanted no more.
+/// Returns the listed servers that are no longer wanted.
 pub(super) fn gone(listed: &str, wanted: &Part) -> Vec<SocketAddr> {
     let stays = |chain: &&str| wanted.chains.iter().any(|(name, _)| name == chain);
     let gone = named(listed, "chain").filter(|chain| !stays(chain));
     gone.filter_map(text::served).collect()
 }
 
-/// Names of one kind of things in a listed table.
+/// Returns the names of all objects of one kind in a listed table.
 fn named<'a>(listed: &'a str, kind: &'a str) -> impl Iterator<Item = &'a str> {
     listed.lines().filter_map(move |line| {
         let mut words = line.split_whitespace();
@@ -67,13 +68,14 @@ fn named<'a>(listed: &'a str, kind: &'a str) -> impl Iterator<Item = &'a str> {
     })
 }
 
-/// Names of the timeouts in a listed table.
+/// Returns the names of the `ct timeout` objects in a listed table.
 fn ages(listed: &str) -> impl Iterator<Item = &str> {
     let lines = listed.lines().map(str::trim);
     lines.filter_map(|line| line.strip_prefix("ct timeout ")?.strip_suffix(" {"))
 }
 
-/// The name of the chain that says: what is listed was made of this part, and nobody has changed it.
+/// Returns the seal chain name, which certifies that the listing was produced from `part` and is
+/// unmodified.
 pub(super) fn seal(part: &Part, listed: &str) -> String {
     let mut hasher = Md5::new();
     hasher.update(part.body());
@@ -91,7 +93,7 @@ pub(super) fn seal(part: &Part, listed: &str) -> String {
     format!("{SEAL}{:032x}", u128::from_be_bytes(digest))
 }
 
-/// Whether what is listed is what is wanted.
+/// Whether the listed table matches the desired one.
 pub(super) fn is_sealed(wanted: Option<&Part>, listed: Option<&str>) -> bool {
     match (wanted, listed) {
         (None, None) => true,
@@ -103,7 +105,7 @@ pub(super) fn is_sealed(wanted: Option<&Part>, listed: Option<&str>) -> bool {
     }
 }
 
-/// Whether somebody is just writing it.
+/// Whether the table has no seal yet because it is being written.
 pub(super) fn is_unfinished(listed: &str) -> bool {
     seals(listed).next().is_none()
 }
@@ -141,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_keeps_what_sets_remember() {
+    fn transaction_preserves_needed_sets() {
         let mut part = part(&["to_10.0.0.2/80"]);
         let set = |name: &str| (name.to_owned(), "type ipv4_addr;".to_owned());
         part.sets = vec![set("open_10.0.0.2/80")];
@@ -186,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_that_are_gone_are_known_by_their_chains() {
+    fn removed_servers_are_found_by_chain_name() {
         let gone = gone(LISTED, &part(&["to_10.0.0.1/80"]));
         assert_eq!(gone, ["[fd00::1]:8080".parse().unwrap()]);
     }

@@ -1,8 +1,11 @@
-//! nftables spreads connections where the kernel has no IPVS. One table for each resource and family, changed as a whole, so that no
-//! packet meets half of it.
-//! Enters: a `Table`; what `nft list` says.
-//! Leaves: one transaction for the program `nft`.
-//! May touch: the program `nft`; connection tracking, by netlink.
+//! nftables data plane, for kernels without IPVS. There is one table per resource and address
+//! family, replaced atomically.
+//!
+//! Inputs: a `Table`; the output of `nft list`.
+//!
+//! Outputs: one `nft` transaction.
+//!
+//! Side effects: runs `nft`; reads and deletes conntrack entries over netlink.
 
 mod change;
 mod remembered;
@@ -21,13 +24,13 @@ use crate::net::nft::{Nft as Program, NftError};
 use change::Change;
 use text::{Family, Part};
 
-/// Between two looks at a table that somebody is just writing, and how many there are.
+/// Poll interval and maximum number of polls for a table that is being written.
 const PAUSE: Duration = Duration::from_millis(50);
 const LOOKS: u32 = 20;
 
 pub(super) use text::unsupported;
 
-/// The program, which speaks to the kernel.
+/// The nftables data plane, driven through `nft`.
 #[derive(Debug)]
 pub(super) struct Nft {
     program: Program,
@@ -37,7 +40,7 @@ impl Nft {
     pub(super) async fn find() -> Result<Self, PlaneError> {
         let missing = |e| PlaneError::Missing(format!("{e}, or load the module ip_vs"));
         let program = Program::find().map_err(missing)?;
-        // About a table that need not be there: for a list of all of them the program reads every rule.
+        // Query one table, which need not exist: listing all tables makes `nft` read every rule.
         match program.ask(&["list", "table", "ip", "systole"]).await {
             Ok(_) => Ok(Self { program }),
             Err(e) if e.is_absent() => Ok(Self { program }),
@@ -64,7 +67,7 @@ impl Nft {
             let done = self.program.apply(change.text()).await;
             done.map_err(|e| failed(&what, e))?;
             let Some(part) = &part else { continue };
-            // What goes on unchanged is not tracked.
+            // Directly routed connections are not tracked.
             if !text::passes_on(table) {
                 let gone = change::gone(listed.as_deref().unwrap_or_default(), part);
                 let forgotten = tracked::forget(table, family, &gone).await;
@@ -75,7 +78,7 @@ impl Nft {
         Ok(differed)
     }
 
-    /// Notes in the table how it looked when it was right.
+    /// Adds the seal that records the table's correct state.
     async fn seal(&self, name: &str, part: &Part) -> Result<(), PlaneError> {
         let family = part.family;
         let Some(listed) = self.list(family, name).await? else {
@@ -145,7 +148,7 @@ impl Nft {
         Ok(counts)
     }
 
-    /// A table in the program's words, without what its sets remember; nothing where there is none.
+    /// Lists a table without set elements. Returns `None` if it does not exist.
     async fn list(&self, family: Family, name: &str) -> Result<Option<String>, PlaneError> {
         let what = format!("list table {} {name}", family.word());
         let args = ["-s", "-t", "-n", "list", "table", family.word(), name];
@@ -182,7 +185,7 @@ fn untracked(what: &str, error: &io::Error) -> PlaneError {
     }
 }
 
-/// Addresses of this machine.
+/// Returns the local addresses.
 async fn here() -> Result<Vec<IpAddr>, PlaneError> {
     let refused = |e: crate::net::link::LinkError| PlaneError::Refused {
         what: "list the addresses of this machine".to_owned(),

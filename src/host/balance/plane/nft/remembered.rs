@@ -1,4 +1,4 @@
-//! What the sets of a table remember, from `nft -j`: how many connections of each server go on.
+//! Counts the open connections of each server from the set elements listed by `nft -j`.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::text::ENDED_S;
 
-/// Entries of each set by its name, without connections that have ended.
+/// Returns the number of elements in each set, excluding closed connections.
 pub(super) fn read(listed: &str) -> Result<BTreeMap<String, u32>, String> {
     let listed: Value =
         serde_json::from_str(listed).map_err(|e| format!("nft printed no JSON: {e}"))?;
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_that_have_ended_do_not_count() {
+    fn closed_connections_are_not_counted() {
         let listed = r#"{"nftables": [{"metainfo": {"version": "1.0.6"}}, {"table": {"name": "t"}},
             {"set": {"name": "open_10.0.0.1/80", "elem": [
                 {"elem": {"val": {"concat": ["10.0.0.9", 5000]}, "expires": 3599}},

@@ -1,15 +1,16 @@
-//! Who gets which turn. A rule of nftables counts or hashes to a number below N; here the numbers are given to servers, in
-//! proportion to their weights. Equal servers give equal numbers on every machine, so that another director goes on with
-//! connections that it has never seen.
+//! Assigns slots to servers in proportion to their weights. An nftables rule counts or hashes to a
+//! slot below N. The same servers give the same assignment on every host, so another director can
+//! take over connections that it has never seen.
 
 use md5::{Digest, Md5};
 
-/// How many numbers there may be: primes, so that each server's steps reach all of them.
+/// Available table sizes. They are primes so that each server's permutation covers all slots.
 const SIZES: [usize; 3] = [251, 1021, 4093];
-/// Numbers that a server of average weight shall have at least.
+/// Minimum number of slots for the server with the lowest weight.
 const FAIR: u64 = 20;
 
-/// Turns one after the other: with weights 3 and 1 it is a a b a. The result holds indexes of `weights`.
+/// Returns a smooth weighted round-robin sequence of indexes into `weights`. Weights 3 and 1 give a
+/// a b a.
 pub(super) fn turns(weights: &[u32]) -> Vec<usize> {
     let weights = reduced(weights);
     let sum: i64 = weights.iter().sum();
@@ -19,7 +20,7 @@ pub(super) fn turns(weights: &[u32]) -> Vec<usize> {
         for (credit, weight) in credit.iter_mut().zip(&weights) {
             *credit += weight;
         }
-        // The first of those with the greatest credit.
+        // Pick the first server with the highest credit.
         let Some(next) = (0..credit.len()).rev().max_by_key(|i| credit[*i]) else {
             break;
         };
@@ -29,7 +30,8 @@ pub(super) fn turns(weights: &[u32]) -> Vec<usize> {
     turns
 }
 
-/// Weights divided by what they have in common, and roughly where they still ask for too many turns.
+/// Divides the weights by their GCD, and scales them down further if they still need too many
+/// slots.
 fn reduced(weights: &[u32]) -> Vec<i64> {
     let common = weights.iter().fold(0, |a, b| divisor(a, *b)).max(1);
     let most = SIZES[SIZES.len() - 1] as u64;
@@ -43,8 +45,8 @@ fn divisor(a: u32, b: u32) -> u32 {
     if b == 0 { a } else { divisor(b, a % b) }
 }
 
-/// Numbers for a hash, by Maglev's rule: each server has an order of its own in which it takes what is still free. When one
-/// goes, the others keep nearly all of theirs. // spec keepalived §4.2, `mh`
+/// Builds a Maglev hash table: each server claims free slots in its own permutation order. When one
+/// is removed, the others keep nearly all their slots. // spec keepalived §4.2, `mh`
 pub(super) fn hashed(servers: &[(String, u32)]) -> Vec<usize> {
     let greatest = servers.iter().map(|s| u64::from(s.1)).max().unwrap_or(0);
     if greatest == 0 {
@@ -59,7 +61,8 @@ pub(super) fn hashed(servers: &[(String, u32)]) -> Vec<usize> {
         .collect();
     let mut taken = vec![None; size];
     let mut free = size;
-    // Who has half of the greatest weight takes a number in every second round; everybody does in the first one.
+    // A server with half the maximum weight claims a slot every second round; all claim one in the
+    // first.
     let mut credit = vec![greatest; order.len()];
     loop {
         for (place, server) in order.iter().enumerate() {
@@ -86,7 +89,7 @@ fn size(servers: &[(String, u32)], greatest: u64) -> usize {
     *fits.unwrap_or(&SIZES[SIZES.len() - 1])
 }
 
-/// The order in which one server takes numbers.
+/// Slot permutation of one server.
 struct Steps {
     next: usize,
     step: usize,
@@ -107,7 +110,7 @@ impl Steps {
         }
     }
 
-    /// There is one: who calls stops when all are taken.
+    /// Returns the next free slot. The caller ensures that there is one.
     fn next_free(&mut self, taken: &[Option<usize>]) -> usize {
         loop {
             let number = self.next;
@@ -144,14 +147,14 @@ mod tests {
     }
 
     #[test]
-    fn odd_weights_ask_for_a_bounded_number_of_turns() {
+    fn coprime_weights_need_bounded_slots() {
         let turns = turns(&[65535, 65521, 1]);
         assert!(turns.len() < 4200, "{}", turns.len());
         assert_eq!(shares(&turns, 3)[2], 1);
     }
 
     #[test]
-    fn hashes_are_shared_by_weight() {
+    fn hash_slots_follow_weights() {
         assert_eq!(shares(&hashed(&servers(&[1, 1])), 2), [126, 125]);
         let shares = shares(&hashed(&servers(&[3, 1, 0, 2])), 4);
         assert_eq!(shares, [126, 42, 0, 83]);
@@ -159,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn few_clients_move_when_a_server_goes() {
+    fn removing_server_moves_few_clients() {
         let before = hashed(&servers(&[1, 1, 1, 1, 1]));
         let after = hashed(&servers(&[1, 1, 0, 1, 1]));
         let moved = |(a, b): &(&usize, &usize)| **a != 2 && a != b;

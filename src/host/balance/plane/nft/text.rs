@@ -1,17 +1,18 @@
-//! A virtual server in the words of the program `nft`. // spec keepalived §5.5
+//! Renders a virtual server as `nft` rules. // spec keepalived §5.5
 //!
-//! Two shapes. Where the destination is changed, connection tracking keeps a connection with its server, and only its first packet
-//! is looked at:
+//! There are two layouts. With NAT, connection tracking keeps a connection on its server, and only
+//! the first packet is evaluated:
 //!
 //! ```text
 //! arrive, leave: address and port match -> spread -> to_10.0.1.1/80: dnat
 //! ```
 //!
-//! Where packets go on unchanged, each of them is looked at before connection tracking, and a set for each server remembers
-//! whose connections it has. What no set knows, such as connections that another director began, is spread by hash:
+//! With direct routing, every packet is evaluated before connection tracking, and a set per server
+//! records its connections. Unknown connections, such as those started on another director, are
+//! assigned by hash:
 //!
 //! ```text
-//! pass: address and port match -> known or new -> via_10.0.1.1/80: remember, send a copy there, drop
+//! pass: address and port match -> known or new -> via_10.0.1.1/80: record, send a copy, drop
 //! ```
 
 use std::fmt::Write as _;
@@ -23,18 +24,18 @@ use crate::balance::table::{
     Front, Method, Persistence, Protocol, Scheduler, Server, Table, Timeouts,
 };
 
-/// Clients, or their connections, that a set remembers at most.
+/// Maximum number of clients or connections in a set.
 const REMEMBERED: u32 = 1_048_576;
-/// How long a connection is remembered after its client said something, where nothing tracks it. Who only fetches something large may
-/// be silent for long.
+/// Idle timeout of an untracked connection, counted from the client's last data. A client may send
+/// none for a long time during a large download.
 const IDLE_TCP_S: u32 = 3600;
 const IDLE_UDP_S: u32 = 300;
-/// And after its end was seen.
+/// Timeout after a connection was closed.
 pub(super) const ENDED_S: u32 = 120;
-/// All directors hash alike.
+/// Hash seed, identical on all directors.
 const SEED: u32 = 0x5157;
 
-/// IPv4 or IPv6: each has a table of its own.
+/// Address family. Each has its own table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Family {
     V4,
@@ -71,20 +72,20 @@ impl Family {
     }
 }
 
-/// What a table of one family shall hold.
+/// Desired contents of one family's table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Part {
     pub(super) family: Family,
-    /// How long connection tracking remembers who is silent: name and declaration. What one says never changes.
+    /// Conntrack timeout policies: name and declaration. A name always has the same declaration.
     pub(super) ages: Vec<(String, String)>,
-    /// Name and declaration; what they remember outlives changes of the rules.
+    /// Sets: name and declaration. Their elements survive rule changes.
     pub(super) sets: Vec<(String, String)>,
-    /// Name and lines.
+    /// Chains: name and rules.
     pub(super) chains: Vec<(String, Vec<String>)>,
 }
 
 impl Part {
-    /// The body of the table.
+    /// Renders the body of the table.
     pub(super) fn body(&self) -> String {
         let mut text = String::new();
         for (name, declared) in &self.ages {
@@ -105,7 +106,8 @@ impl Part {
     }
 }
 
-/// The name of a resource's tables. What `nft` does not read as a name is written as a number.
+/// Returns the table name of a resource. Characters that are invalid in `nft` names are
+/// hex-escaped.
 pub(super) fn name(table: &str) -> String {
     let mut name = "systole_lb_".to_owned();
     for byte in table.bytes() {
@@ -121,7 +123,8 @@ pub(super) fn name(table: &str) -> String {
     name
 }
 
-/// What the family's table shall hold; nothing where no client comes by it. `here` are the addresses of this machine.
+/// Builds the table of one family, or `None` if no front end uses it. `here` lists the local
+/// addresses.
 pub(super) fn part(table: &Table, family: Family, here: &[IpAddr]) -> Option<Part> {
     let fronts: Vec<&Front> = table.fronts.iter().filter(|f| family.has(f)).collect();
     let servers: Vec<&Server> = table
@@ -153,12 +156,12 @@ pub(super) fn part(table: &Table, family: Family, here: &[IpAddr]) -> Option<Par
     Some(writer.part)
 }
 
-/// Whether packets go on unchanged, to some servers at least.
+/// Whether any server uses direct routing.
 pub(super) fn passes_on(table: &Table) -> bool {
     table.servers.iter().any(|s| s.method == Method::Direct)
 }
 
-/// How new connections are spread.
+/// How new connections are distributed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Spread {
     Turns,
@@ -167,7 +170,8 @@ enum Spread {
     Greatest,
 }
 
-/// What becomes of a scheduler here. The kernel can't compare numbers of connections: who would, hashes. // spec keepalived §6.3
+/// Maps a scheduler to its nftables equivalent. nftables cannot compare connection counts, so those
+/// schedulers hash instead. // spec keepalived §6.3
 fn spread(table: &Table) -> Spread {
     match table.scheduler {
         Scheduler::Rr | Scheduler::Wrr => Spread::Turns,
@@ -182,7 +186,7 @@ fn spread(table: &Table) -> Spread {
     }
 }
 
-/// A scheduler that gives everybody who may have any the same.
+/// Whether the scheduler treats all nonzero weights as equal.
 fn is_even(scheduler: Scheduler) -> bool {
     matches!(
         scheduler,
@@ -214,13 +218,12 @@ impl Writer<'_> {
             "arrive",
             "goto spread",
         );
-        // Clients on this machine.
+        // Local clients.
         self.enter("nat hook output priority -100", "leave", "goto spread");
         self.age();
     }
 
-    /// Connection tracking remembers connections to this virtual server as long as it shall. This is said before their destination
-    /// changes, and after marks are set.
+    /// Applies the configured conntrack timeouts, before DNAT and after marks are set.
     fn age(&mut self) {
         let Some((name, declared)) = age(self.table, self.family) else {
             return;
@@ -247,7 +250,7 @@ impl Writer<'_> {
 
         let mut known = Vec::new();
         if is_tcp {
-            // A client may use a port again for a new connection.
+            // A client may reuse a port for a new connection.
             known.push("tcp flags & (fin|syn|rst|ack) == syn goto spread".to_owned());
         }
         let belongs = |s: &&Server| format!("{key} @{} goto {}", open(s), label("via", s));
@@ -267,7 +270,7 @@ impl Writer<'_> {
             let open = open(server);
             let mut lines = Vec::new();
             if is_tcp {
-                // The last acknowledgement comes after the end, and must not make the entry young again.
+                // The final ACK follows the FIN and must not refresh the entry.
                 let (says, ends) = ("tcp flags & (syn|psh) != 0", "tcp flags & (fin|rst) != 0");
                 lines.push(format!("{says} update @{open} {{ {key} }}"));
                 lines.push(format!(
@@ -293,8 +296,8 @@ impl Writer<'_> {
         let marks = self.fronts.iter().any(|f| matches!(f, Front::Mark { .. }));
         let priority = if marks { "mangle + 5" } else { "raw" };
         let hook = format!("filter hook prerouting priority {priority}");
-        // A real server that is a director, too, gets packets from the active one, while it has the address on `lo`: it must not send
-        // them on.
+        // A standby director that is also a real server holds the address on `lo` and must not
+        // forward packets from the active director again.
         let both = self
             .servers
             .iter()
@@ -315,7 +318,8 @@ impl Writer<'_> {
         }
     }
 
-    /// The chain for new connections: clients that stay with their server, then the choice, then whoever is left.
+    /// Builds the chain for new connections: persistent clients first, then the scheduler, then any
+    /// remaining server.
     fn spread(&self, verb: &str, chain: &str, by: Spread) -> Vec<String> {
         let mut lines = Vec::new();
         let live = || self.servers.iter().filter(|s| s.weight > 0);
@@ -328,20 +332,20 @@ impl Writer<'_> {
             lines.extend(live().map(stays));
         }
         lines.extend(self.choose(verb, chain, by));
-        // Who is full returns; then the others have their turn.
+        // The chain of a full server returns; try the others.
         if verb == "jump" && self.servers.iter().any(|s| s.upper > 0) {
             lines.extend(live().map(|s| format!("jump {}", label(chain, s))));
         }
-        // Nobody is there: the client is told at once, as IPVS does. A chain of type nat is passed over until some rule asks for
-        // connection tracking.
+        // No server is available: reject immediately, as IPVS does. A nat chain is skipped unless
+        // some rule enables connection tracking.
         let new = if verb == "jump" { "ct state new " } else { "" };
         lines.push(format!("{new}meta l4proto tcp reject with tcp reset"));
         lines.push(format!("{new}reject"));
         lines
     }
 
-    /// Returns from the chain of a server that has as many connections as it may. The count stands in a set, so that it outlives
-    /// changes of the rules.
+    /// Builds the rule that returns from a server's chain at its connection limit. The count is
+    /// kept in a set so that it survives rule changes.
     fn bound(&mut self, server: &Server) -> Option<String> {
         let most = Some(server.upper).filter(|n| *n > 0)?;
         let set = format!("{}/{most}", label("load", server));
@@ -351,9 +355,9 @@ impl Writer<'_> {
         Some(line)
     }
 
-    /// Remembers that the client stays with this server.
+    /// Builds the rule that records the client's persistence entry.
     fn keep(&mut self, server: &Server) -> Option<String> {
-        // Who gets no new connections has no clients that come back to it.
+        // A drained server keeps no persistent clients.
         let persistence = self.table.persistence.as_ref();
         let persistence = persistence.filter(|_| server.weight > 0)?;
         let set = kept(server, persistence);
@@ -372,7 +376,7 @@ impl Writer<'_> {
         }
     }
 
-    /// A chain that the kernel calls; it picks out what clients connect to.
+    /// Adds a base chain that matches traffic to the virtual server.
     fn enter(&mut self, hook: &str, name: &str, then: &str) {
         let (word, protocol) = (self.family.word(), self.protocol());
         let rule = |front: &&Front| match front {
@@ -385,7 +389,7 @@ impl Writer<'_> {
         self.part.chains.push((name.to_owned(), lines));
     }
 
-    /// The rule that chooses a server for a new connection; none where there is nobody.
+    /// Builds the rule that selects a server for a new connection, or `None` if there is no server.
     fn choose(&self, verb: &str, chain: &str, spread: Spread) -> Option<String> {
         let even = is_even(self.table.scheduler);
         let weight = |s: &&Server| if even { s.weight.min(1) } else { s.weight };
@@ -434,7 +438,7 @@ impl Writer<'_> {
         words::protocol(self.table.protocol)
     }
 
-    /// By what a client is known again.
+    /// Returns the expression that identifies a client for persistence.
     fn client(&self, persistence: &Persistence) -> String {
         let bits = u32::from(persistence.prefix);
         match self.family {
@@ -451,7 +455,7 @@ impl Writer<'_> {
     }
 }
 
-/// A policy of connection tracking, with its times in its name.
+/// Builds a conntrack timeout policy whose name contains its values.
 fn age(table: &Table, family: Family) -> Option<(String, String)> {
     let Timeouts {
         tcp_s,
@@ -495,23 +499,24 @@ fn remembering(kind: &str, timeout_s: u32) -> String {
     format!("type {kind}; flags dynamic,timeout; timeout {timeout_s}s; size {REMEMBERED};")
 }
 
-/// A name for what belongs to a server.
+/// Returns the name of a per-server chain or set.
 fn label(what: &str, server: &Server) -> String {
     let ip = server.ip.to_string().replace(':', "_");
     format!("{what}_{ip}/{}", server.port)
 }
 
-/// The set of clients that stay with a server. A set can't change its time, so another time is another set.
+/// Returns the name of a server's persistence set. A set's timeout is immutable, so it is part of
+/// the name.
 fn kept(server: &Server, persistence: &Persistence) -> String {
     format!("{}/{}s", label("kept", server), persistence.timeout_s)
 }
 
-/// The set of connections that a server has, where nothing else knows them.
+/// Returns the name of the set of a server's untracked connections.
 pub(super) fn open(server: &Server) -> String {
     label("open", server)
 }
 
-/// Whose chain this is.
+/// Returns the server that a chain belongs to.
 pub(super) fn served(chain: &str) -> Option<SocketAddr> {
     let name = chain.strip_prefix("to_").or(chain.strip_prefix("via_"))?;
     let (ip, port) = name.split_once('/')?;
@@ -519,7 +524,7 @@ pub(super) fn served(chain: &str) -> Option<SocketAddr> {
     Some(SocketAddr::new(ip, port.parse().ok()?))
 }
 
-/// What is done otherwise than it was asked for, or not at all. // spec keepalived §5.5
+/// Describes the features that nftables approximates or ignores. // spec keepalived §5.5
 pub(in crate::balance::plane) fn unsupported(table: &Table) -> Vec<String> {
     let mut said = Vec::new();
     let direct = passes_on(table);

@@ -1,4 +1,5 @@
-//! What connection tracking knows of a virtual server: who has how many connections, and which ones have lost their server.
+//! Conntrack queries for a virtual server: counts connections per server and deletes those of
+//! removed servers.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -16,20 +17,20 @@ use super::text::Family;
 use crate::balance::plane::ask::Line;
 use crate::balance::table::{Front, Protocol, Server, Table};
 
-/// TCP's state "established", in the kernel's numbers.
+/// The kernel's value for the TCP state `ESTABLISHED`.
 const ESTABLISHED: u8 = 3;
 
-/// A connection whose destination was changed.
+/// A connection with destination NAT.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Tracked {
     protocol: u8,
-    /// What the client connected to.
+    /// Original destination.
     front: SocketAddr,
-    /// Who answers.
+    /// The real server.
     server: SocketAddr,
-    /// Neither beginning nor ending.
+    /// Whether the connection is established.
     is_active: bool,
-    /// How the kernel finds it.
+    /// Original tuple, which identifies the entry.
     name: Vec<Tuple>,
 }
 
@@ -60,7 +61,8 @@ impl Tracked {
         })
     }
 
-    /// Whether it came by this virtual server. Marks are not told, so that any connection may have had one.
+    /// Whether the connection is addressed to this virtual server. Firewall marks are not reported,
+    /// so they cannot be matched.
     fn is_of(&self, table: &Table) -> bool {
         let protocol = match table.protocol {
             Protocol::Tcp => 6,
@@ -97,7 +99,7 @@ fn tcp_state(info: &[ProtoInfo]) -> Option<u8> {
     })
 }
 
-/// Protocol, sender and receiver.
+/// Returns the protocol, source and destination.
 fn ends(tuple: &[Tuple]) -> Option<(u8, SocketAddr, SocketAddr)> {
     let (mut from, mut to): (Option<IpAddr>, Option<IpAddr>) = (None, None);
     let (mut protocol, mut from_port, mut to_port) = (None, None, None);
@@ -137,7 +139,7 @@ fn message(family: Family, inner: ConntrackMessage) -> NetfilterMessage {
     NetfilterMessage::new(NetfilterHeader::new(family, 0, 0), inner)
 }
 
-/// All connections of one family whose destination was changed.
+/// Lists all connections of one family that have destination NAT.
 async fn list(line: &Line<NetfilterMessage>, family: Family) -> io::Result<Vec<Tracked>> {
     let told = line
         .list(message(family, ConntrackMessage::Get(Vec::new())))
@@ -145,7 +147,7 @@ async fn list(line: &Line<NetfilterMessage>, family: Family) -> io::Result<Vec<T
     Ok(told.iter().filter_map(Tracked::read).collect())
 }
 
-/// Active connections of each server.
+/// Counts the active connections of each server.
 pub(super) async fn count(table: &Table) -> io::Result<Vec<u32>> {
     let line = Line::open(NETLINK_NETFILTER)?;
     let mut counts = vec![0; table.servers.len()];
@@ -166,8 +168,9 @@ pub(super) async fn count(table: &Table) -> io::Result<Vec<u32>> {
     Ok(counts)
 }
 
-/// Ends connections to servers that the table has no more: the client's next packet goes to another server, which resets it, so that
-/// the client begins anew at once. `gone` are those that the table had before, for what came by a mark.
+/// Deletes the conntrack entries of removed servers. The client's next packet then goes to another
+/// server, which resets the connection so that the client reconnects immediately. `gone` lists the
+/// removed servers, to cover connections matched by a firewall mark.
 pub(super) async fn forget(table: &Table, family: Family, gone: &[SocketAddr]) -> io::Result<()> {
     let line = Line::open(NETLINK_NETFILTER)?;
     for tracked in list(&line, family).await? {
@@ -183,7 +186,7 @@ pub(super) async fn forget(table: &Table, family: Family, gone: &[SocketAddr]) -
             .tell(message(family, ConntrackMessage::Delete(name)))
             .await
         {
-            // It has ended meanwhile.
+            // The connection has already closed.
             Err(e) if e.raw_os_error() == Some(Errno::ENOENT as i32) => {}
             told => told?,
         }

@@ -29,7 +29,7 @@ fn table() -> Table {
     }
 }
 
-/// All tables of a resource.
+/// Renders all tables of a resource.
 fn text(table: &Table, here: &[IpAddr]) -> String {
     let parts = Family::BOTH.map(|family| part(table, family, here));
     let text = |part: &Part| {
@@ -74,7 +74,7 @@ fn marks_of_both_families_and_the_greatest_weight() {
     insta::assert_snapshot!(text(&table, &[]));
 }
 
-/// A real server that is a director, too, and a sorry server by NAT.
+/// Includes a real server that is also a director, and a sorry server reached by NAT.
 #[test]
 fn packets_that_go_on_unchanged() {
     let mut table = table();
@@ -87,7 +87,7 @@ fn packets_that_go_on_unchanged() {
 }
 
 #[test]
-fn a_hash_spreads_by_client() {
+fn hash_scheduler_distributes_by_client() {
     let mut table = table();
     table.scheduler = Scheduler::Mh;
     let text = text(&table, &[]);
@@ -101,7 +101,7 @@ fn a_hash_spreads_by_client() {
 }
 
 #[test]
-fn names_of_all_kinds_are_names_for_nft() {
+fn resource_names_are_escaped_for_nft() {
     assert_eq!(name("web-1.a_b"), "systole_lb_web-1.a_b");
     assert_eq!(name("a b:0"), "systole_lb_a/20b/3a0");
 }
