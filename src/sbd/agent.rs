@@ -1,4 +1,5 @@
-//! `fence_sbd` for machines that do not have Debian's: the same parameters, and orders as `systole sbd message` gives them.
+//! Built-in `fence_sbd` for hosts without Debian's. It takes the same parameters and sends messages
+//! like `systole sbd message`.
 
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
@@ -9,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Disk, Error, Message, parallel, tool, worker};
 use crate::terms::span;
 
-/// What the agent says of itself.
+/// Metadata of the agent.
 const METADATA: &str = r#"<?xml version="1.0"?>
 <resource-agent name="fence_sbd" shortdesc="Fencing by orders on shared disks">
   <longdesc>Writes an order into the slot of a node on one or three shared disks, and waits until it is certainly carried out. The node obeys its slot when its systole.toml has a [watchdog] and names the same disks: [sbd] devices = ["..."]. `systole sbd -d DISK create` prepares a disk.</longdesc>
@@ -35,10 +36,10 @@ const METADATA: &str = r#"<?xml version="1.0"?>
 </resource-agent>
 "#;
 
-/// The status by which an agent says that a machine is off.
+/// Exit status that reports a node as off.
 const OFF: u8 = 2;
 
-/// What it was told.
+/// Parameters of one invocation.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Call {
     action: Option<String>,
@@ -60,12 +61,12 @@ impl Call {
                     .map(PathBuf::from)
                     .collect();
             }
-            // Others are for Debian's agent, such as the time that it waits for `sbd`.
+            // Ignore parameters that only Debian's agent uses, such as its timeout for `sbd`.
             _ => {}
         }
     }
 
-    /// As fencers call it: a line for each parameter.
+    /// Parses `name=value` lines, as passed by a fencer.
     fn of_lines(text: &str) -> Self {
         let mut call = Self::default();
         for (name, value) in text.lines().filter_map(|line| line.split_once('=')) {
@@ -74,7 +75,7 @@ impl Call {
         call
     }
 
-    /// As people call it.
+    /// Parses command-line arguments.
     fn of_words(words: &[String]) -> Self {
         let mut call = Self::default();
         let mut words = words.iter();
@@ -97,14 +98,14 @@ impl Call {
     }
 }
 
-/// Runs the agent: `words` follow its name. The exit status then.
+/// Runs the agent with the arguments `words` and returns its exit status.
 pub(super) fn run(words: &[String]) -> u8 {
     if words == [worker::ARGUMENT] {
         return u8::from(worker::serve(|call| respond(&call)).is_err());
     }
     let call = if words.is_empty() {
         let mut text = String::new();
-        // What can't be read says nothing, and an action without disks is refused.
+        // Unreadable input leaves the disks unset, and the action is then rejected.
         let _ = io::stdin().read_to_string(&mut text);
         Call::of_lines(&text)
     } else {
@@ -138,7 +139,7 @@ fn respond(call: &Call) -> (Result<u8, String>, Vec<u8>) {
 fn act(call: &Call, out: &mut impl Write) -> Result<u8, String> {
     let action = call.action.as_deref().unwrap_or("reboot");
     if matches!(action, "metadata" | "meta-data") {
-        // Who closed standard output reads nothing of it.
+        // The caller may have closed standard output.
         let _ = out.write_all(METADATA.as_bytes());
         return Ok(0);
     }
@@ -205,7 +206,7 @@ fn inspect<T: Send + 'static>(
     Ok(first.expect("a majority is not empty"))
 }
 
-/// Who has a slot, and what stands in it on one of the disks.
+/// Returns each slot's owner and message, as read from one of the disks.
 fn slots(call: &Call) -> Result<Vec<(String, Option<Message>)>, String> {
     inspect(call, |disk| {
         let mut slots = Vec::new();
@@ -222,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_says_who_has_a_slot_and_gives_orders() {
+    fn lists_slots_and_sends_messages() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let disk = dir.path().join("disk");
         std::fs::write(&disk, vec![0; 1 << 20]).expect("ours");

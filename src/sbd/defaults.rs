@@ -1,9 +1,10 @@
-//! What `/etc/default/sbd` says on a machine that had Debian's `sbd` before, as a `node.toml` says it. Pure.
+//! Converts Debian's `/etc/default/sbd` to `node.toml` settings. Pure.
 
-/// Where Debian keeps it.
+/// Path of Debian's `sbd` configuration.
 pub const DEFAULTS: &str = "/etc/default/sbd";
 
-/// The lines for `node.toml`; none when no disk is named. A watchdog that is there already stays as it is.
+/// Returns the settings for `node.toml`, or `None` if no disk is configured. An existing watchdog
+/// setting is kept.
 pub fn as_node_toml(defaults: &str, has_watchdog: bool) -> Option<String> {
     let value = |name: &str| {
         let lines = defaults.lines().map(str::trim);
@@ -44,7 +45,7 @@ mod tests {
             as_node_toml("SBD_DEVICE=/dev/a", true).as_deref(),
             Some("[sbd] devices = [\"/dev/a\"]")
         );
-        // As Debian installs it.
+        // Debian's default file.
         assert_eq!(
             as_node_toml("#SBD_DEVICE=\"\"\nSBD_WATCHDOG_DEV=/dev/watchdog\n", false),
             None

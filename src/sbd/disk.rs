@@ -1,4 +1,5 @@
-//! Sectors read from the disk itself and written to it: what another machine writes is in no cache of this one.
+//! Direct sector I/O on an SBD disk. It bypasses the page cache, which would hide other hosts'
+//! writes.
 
 use std::fs::File;
 use std::io;
@@ -11,49 +12,50 @@ use rustix::io::Errno;
 
 use super::format::{self, HEADER, Header, Mailbox, Message};
 
-/// Direct input and output wants memory that begins at such an address.
+/// Buffer alignment required for direct I/O.
 const ALIGNED: usize = 4096;
-/// A slot and its mailbox, in the largest sectors.
+/// Size of a slot and its mailbox at the largest sector size.
 const LONGEST: usize = 2 * 4096;
 
-/// Why a disk is of no use.
+/// Error from an SBD disk.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The system refuses.
+    /// An I/O error.
     #[error("{path}: {1}", path = .0.display())]
     Io(PathBuf, io::Error),
-    /// Nobody has prepared it.
+    /// The disk is not initialized.
     #[error("{path} is no disk of sbd: make it one with `sbd -d {path} create`, which overwrites its first megabyte", path = .0.display())]
     NoHeader(PathBuf),
-    /// A disk has 255 slots.
+    /// All 255 slots are allocated.
     #[error("{path} has no free slot: `sbd -d {path} list` shows who has them", path = .0.display())]
     Full(PathBuf),
-    /// Nobody looks at what would be written for it.
+    /// The node has no slot, so it would not see a message.
     #[error("{path} has no slot for {1}: it takes one when its guard reads the disk", path = .0.display())]
     NoSlot(PathBuf, String),
-    /// None of them has taken the order.
+    /// No disk accepted the message.
     #[error("the disks do not answer")]
     Silent,
-    /// It was made anew, or its slots were.
+    /// The disk or its slots were reinitialized.
     #[error("{path} was made anew since it was opened", path = .0.display())]
     Changed(PathBuf),
 }
 
-/// A disk with slots.
+/// An open SBD disk.
 #[derive(Debug)]
 pub struct Disk {
     path: PathBuf,
     file: File,
     memory: Vec<u8>,
-    /// What the disk says of itself.
+    /// The disk's header.
     pub header: Header,
 }
 
 impl Disk {
-    /// Opens a disk that `sbd` has prepared. To read it is enough for who gives no orders.
+    /// Opens an initialized SBD disk. Write access is needed only to send messages or allocate
+    /// slots.
     ///
     /// # Errors
-    /// Names the disk and what is wrong with it.
+    /// Returns the disk and the cause.
     pub fn open(path: &Path, to_write: bool) -> Result<Self, Error> {
         let file = direct(path, to_write).map_err(|e| Error::Io(path.into(), e))?;
         Self::from_file(path, file)
@@ -70,15 +72,16 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Prepares a disk: what was in its first megabyte is lost. The size of its sectors is its own.
+    /// Initializes a disk, overwriting its first megabyte. The sector size is detected from the
+    /// device.
     ///
     /// # Errors
-    /// Names the disk and what is wrong with it.
+    /// Returns the disk and the cause.
     pub fn create(path: &Path, header: Header) -> Result<Header, Error> {
         let io = |e: io::Error| Error::Io(path.into(), e);
         let file = direct(path, true).map_err(io)?;
         let mut memory = vec![0; LONGEST + ALIGNED];
-        // The smallest piece that it can be read in.
+        // The sector size is the smallest unit that can be read.
         let sizes = [512, 1024, 2048, 4096];
         let mut fits = sizes.into_iter().filter(|size: &u32| {
             let piece = aligned(&mut memory, *size as usize);
@@ -117,10 +120,10 @@ impl Disk {
         Ok(None)
     }
 
-    /// The slot of a node, if it has one.
+    /// Returns the slot of a node, if it has one.
     ///
     /// # Errors
-    /// Fails when the disk does.
+    /// Fails on an I/O error.
     pub fn find(&mut self, node: &str) -> Result<Option<u8>, Error> {
         for slot in 0..self.header.slots {
             let owner = self.look(slot)?.0;
@@ -131,11 +134,11 @@ impl Disk {
         Ok(None)
     }
 
-    /// The slot of a node; takes a free one if it has none, and then waits as long as the disk says to see that nobody else
-    /// took it at the same moment.
+    /// Returns the slot of a node, allocating a free one if needed. After allocating, waits for the
+    /// disk's allocation timeout to detect a concurrent claim.
     ///
     /// # Errors
-    /// Fails when there is none left, or the disk fails.
+    /// Fails if no slot is free, or on an I/O error.
     pub fn slot_of(&mut self, node: &str) -> Result<u8, Error> {
         loop {
             if let Some(slot) = self.find(node)? {
@@ -156,10 +159,10 @@ impl Disk {
         }
     }
 
-    /// Whose slot it is, and what stands in its mailbox.
+    /// Reads a slot's owner and mailbox.
     ///
     /// # Errors
-    /// Fails when the disk does.
+    /// Fails on an I/O error.
     pub fn look(&mut self, slot: u8) -> Result<(Option<String>, Mailbox), Error> {
         let (place, sector) = (self.header.place(slot), self.header.sector as usize);
         let both = self.read_at(place, 2 * sector)?;
@@ -167,10 +170,11 @@ impl Disk {
         Ok((format::owner(slot), Mailbox::parse(mailbox)))
     }
 
-    /// What stands in the mailbox of a node that has this slot.
+    /// Reads the mailbox of the node that owns this slot.
     ///
     /// # Errors
-    /// Fails when the disk does, and when it was made anew: then the slot may be another node's.
+    /// Fails on an I/O error, or if the disk was reinitialized, since the slot may then belong to
+    /// another node.
     pub fn orders(&mut self, slot: u8, node: &str) -> Result<Mailbox, Error> {
         let header = self.read_header()?;
         let (owner, mailbox) = self.look(slot)?;
@@ -181,10 +185,10 @@ impl Disk {
         }
     }
 
-    /// Puts an order into the mailbox of a slot.
+    /// Writes a message to a slot's mailbox.
     ///
     /// # Errors
-    /// Fails when the disk does.
+    /// Fails on an I/O error.
     pub fn order(&mut self, slot: u8, message: Message, from: &str) -> Result<(), Error> {
         let sector = u64::from(self.header.sector);
         let mailbox = self.header.mailbox(message, from);
@@ -216,7 +220,8 @@ fn aligned(memory: &mut [u8], length: usize) -> &mut [u8] {
     &mut memory[start..start + length]
 }
 
-/// Past the page cache. Some file systems can't do that for a file that stands in for a disk, which only this machine uses then.
+/// Opens with `O_DIRECT`. Some file systems lack it for a regular file that stands in for a disk,
+/// which only this host then uses.
 fn direct(path: &Path, to_write: bool) -> io::Result<File> {
     let rights = if to_write {
         OFlags::RDWR
@@ -258,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_finds_its_slot_again_and_what_was_put_there() {
+    fn node_finds_its_slot_and_message() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let path = made(dir.path(), 1);
         let mut disk = Disk::open(&path, true).expect("it was made");
@@ -283,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_was_made_anew_is_noticed() {
+    fn detects_reinitialized_disk() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let path = made(dir.path(), 1);
         let mut disk = Disk::open(&path, true).expect("it was made");

@@ -1,14 +1,14 @@
-//! The bytes on the disk, as `sbd` 1.5.2 of Debian writes them (found by looking at what it did to a disk). Pure.
+//! On-disk format of Debian's `sbd` 1.5.2, determined by inspecting disks that it wrote. Pure.
 //!
 //! ```text
 //!   sector 0           header
-//!   sector 1 + 2 * n   slot n: whose it is
-//!   sector 2 + 2 * n   its mailbox: the newest order
+//!   sector 1 + 2 * n   slot n: its owner
+//!   sector 2 + 2 * n   its mailbox: the latest message
 //!
-//!   header   0  "SBD_SBD_"                      slot      0  1 when it is taken
-//!            8  version, 2                                1  name of the node, ends with a zero, 63 bytes at most
+//!   header   0  "SBD_SBD_"                      slot      0  1 if allocated
+//!            8  version, 2                                1  node name, NUL-terminated, 63 bytes at most
 //!            9  number of slots, 255
-//!           12  bytes of a sector               mailbox   0  0 clear, 1 test, 2 reset, 3 off, 4 exit, 5 crashdump
+//!           12  sector size, bytes              mailbox   0  0 clear, 1 test, 2 reset, 3 off, 4 exit, 5 crashdump
 //!           16  watchdog, seconds                         1  name of the sender, as in a slot
 //!           20  allocate, seconds
 //!           24  loop, seconds
@@ -17,39 +17,39 @@
 //!           33  UUID
 //! ```
 //!
-//! Numbers have four bytes, the greatest first. All else is zero. A sector is one of the device: 512 bytes, or 4096. Names of nodes
-//! are the same in small and capital letters.
+//! Numbers are 32-bit big-endian, and all other bytes are zero. The sector size is the device's:
+//! 512 or 4096 bytes. Node names are case-insensitive.
 
 use uuid::Uuid;
 
 const MAGIC: &[u8] = b"SBD_SBD_";
 const VERSION: u8 = 2;
-/// Longest name, without the zero at its end.
+/// Maximum name length, excluding the terminating NUL.
 const NAME: usize = 63;
-/// So many sectors are read for a header, whatever their size.
+/// Number of bytes read for a header, regardless of the sector size.
 pub(super) const HEADER: usize = 4096;
 
-/// What a disk says of itself.
+/// Header of an SBD disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Header {
-    /// Drawn when the disk was made; none before version 2.1.
+    /// Generated at initialization; absent before version 2.1.
     pub uuid: Option<Uuid>,
     /// Number of slots.
     pub slots: u8,
-    /// Bytes of a sector.
+    /// Sector size in bytes.
     pub sector: u32,
-    /// Within so many seconds the watchdog of a node resets it.
+    /// Watchdog timeout in seconds.
     pub watchdog_s: u32,
-    /// So many seconds a new slot is given to show that nobody else took it.
+    /// Time to wait for a competing claim after allocating a slot, in seconds.
     pub allocate_s: u32,
-    /// At least every so many seconds a node looks at its slot.
+    /// Maximum interval at which a node polls its slot, in seconds.
     pub loop_s: u32,
-    /// After so many seconds whoever sent an order takes it for carried out.
+    /// Time after which the sender assumes that a message was acted on, in seconds.
     pub msgwait_s: u32,
 }
 
 impl Header {
-    /// Reads the first sector; none when that is no disk of `sbd`, or one of a version that is not known.
+    /// Parses the first sector. Returns `None` if it is not an SBD header of a known version.
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
         let number = |at: usize| Some(u32::from_be_bytes(bytes.get(at..at + 4)?.try_into().ok()?));
         let is_known = bytes.starts_with(MAGIC) && bytes.get(8) == Some(&VERSION);
@@ -67,7 +67,7 @@ impl Header {
         (is_known && matches!(header.sector, 512 | 1024 | 2048 | 4096)).then_some(header)
     }
 
-    /// The first sector.
+    /// Encodes the first sector.
     pub(super) fn bytes(&self) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
         bytes.extend([VERSION, self.slots, 0, 0]);
@@ -84,19 +84,19 @@ impl Header {
         self.filled(bytes)
     }
 
-    /// Where a slot begins; its mailbox is the sector after it.
+    /// Returns the byte offset of a slot. Its mailbox is the next sector.
     pub(super) fn place(&self, slot: u8) -> u64 {
         (1 + 2 * u64::from(slot)) * u64::from(self.sector)
     }
 
-    /// The sector of a slot that belongs to this node; one that is free for none.
+    /// Encodes a slot owned by `node`, or a free slot for `None`.
     pub(super) fn slot(&self, node: Option<&str>) -> Vec<u8> {
         let mut bytes = vec![u8::from(node.is_some())];
         bytes.extend(name(node.unwrap_or_default()));
         self.filled(bytes)
     }
 
-    /// The sector of a mailbox.
+    /// Encodes a mailbox sector.
     pub(super) fn mailbox(&self, message: Message, from: &str) -> Vec<u8> {
         let mut bytes = vec![message as u8];
         bytes.extend(name(from));
@@ -109,25 +109,25 @@ impl Header {
     }
 }
 
-/// An order.
+/// An SBD message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Message {
-    /// None.
+    /// No message.
     Clear = 0,
-    /// A line in the log.
+    /// Write a line to the log.
     Test = 1,
     /// Reset the machine.
     Reset = 2,
-    /// Switch it off.
+    /// Power the machine off.
     Off = 3,
-    /// Stop looking at the slot.
+    /// Stop watching the slot.
     Exit = 4,
-    /// Let the kernel write a dump.
+    /// Trigger a kernel crash dump.
     Crashdump = 5,
 }
 
 impl Message {
-    /// All of them.
+    /// All message types.
     pub const ALL: [Self; 6] = [
         Self::Clear,
         Self::Test,
@@ -137,7 +137,7 @@ impl Message {
         Self::Crashdump,
     ];
 
-    /// The word of `sbd`.
+    /// Returns the name that `sbd` uses.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Clear => "clear",
@@ -150,12 +150,12 @@ impl Message {
     }
 }
 
-/// What stands in a mailbox.
+/// Contents of a mailbox.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mailbox {
-    /// The order; the number of one that is not known.
+    /// The message, or its code if unknown.
     pub message: Result<Message, u8>,
-    /// Who gave it.
+    /// Name of the sender.
     pub from: String,
 }
 
@@ -170,12 +170,12 @@ impl Mailbox {
     }
 }
 
-/// Whose slot it is; none when it is free.
+/// Returns the owner of a slot, or `None` if it is free.
 pub(super) fn owner(bytes: &[u8]) -> Option<String> {
     (*bytes.first()? == 1).then(|| name_in(bytes))
 }
 
-/// Whether a slot with this name on it is the node's: what does not fit into a slot counts for nothing.
+/// Whether `owner` names `node`, ignoring case and anything beyond the slot's name length.
 pub(super) fn is_same(owner: &str, node: &str) -> bool {
     owner.as_bytes().eq_ignore_ascii_case(name(node))
 }
@@ -194,7 +194,7 @@ fn name_in(bytes: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    /// What `sbd -d DISK create` wrote, up to where all is zero.
+    /// Header written by `sbd -d DISK create`, without trailing zeros.
     const CREATED: &str = "5342445f5342445f02ff00000000020000000005000000020000000100\
                            00000a01c62a35dab16d46b2a936daef8a4bd322";
     /// The same on a disk with sectors of 4096 bytes.
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_of_sbd_is_read_and_written() {
+    fn sbd_header_round_trips() {
         let header = Header::parse(&sector(CREATED, 512)).expect("sbd wrote it");
         let expected = Header {
             uuid: "c62a35da-b16d-46b2-a936-daef8a4bd322".parse().ok(),
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_header_is_refused() {
+    fn rejects_invalid_header() {
         assert_eq!(Header::parse(&[0; 512]), None);
         assert_eq!(Header::parse(b"SBD_SBD_"), None);
         let mut newer = sector(CREATED, 512);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_and_mailboxes_of_sbd_are_read_and_written() {
+    fn sbd_slots_and_mailboxes_round_trip() {
         let header = Header::parse(&sector(CREATED, 512)).expect("sbd wrote it");
         let slot = sector(SLOT, 512);
         let node = "beta-with-a-long.name.example.com";
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_the_same_in_capitals_and_up_to_what_fits() {
+    fn names_match_ignoring_case_and_truncation() {
         assert!(is_same("alpha", "ALPHA") && !is_same("alpha", "alpha2"));
         let long = "n".repeat(70);
         assert!(is_same(&long[..63], &long));

@@ -1,5 +1,5 @@
-//! How the disks are by which this node is fenced, for metrics. They are looked at when somebody asks, and a disk that hangs keeps
-//! nobody waiting.
+//! Health metrics of this node's SBD disks. Disks are checked on demand in the background, so a
+//! hung disk does not block a scrape.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,12 +8,12 @@ use super::{Disk, Header};
 use crate::clock::Mono;
 use crate::counts::Family;
 
-/// For so long a look counts.
+/// How long a check result is reused.
 const FRESH_MS: u64 = 30_000;
-/// A disk that takes longer hangs.
+/// Time after which a pending read counts as hung.
 const PATIENCE_MS: u64 = 10_000;
 
-/// The disks of this node.
+/// Health of this node's SBD disks.
 #[derive(Debug)]
 pub struct Health(Vec<Arc<Watched>>);
 
@@ -25,15 +25,15 @@ struct Watched {
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Seen {
-    /// When the last look began.
+    /// Start time of the last check.
     began: Mono,
     is_under_way: bool,
-    /// What the disk said the last time; none if it could not be read.
+    /// Last header read; `None` if the disk was unreadable.
     header: Option<Header>,
 }
 
 impl Health {
-    /// Has a first look, so that something is known when somebody asks.
+    /// Starts a first check, so that results are ready for the first scrape.
     pub fn new(disks: Vec<PathBuf>) -> Self {
         let watched = |path| {
             let seen = Mutex::default();
@@ -44,7 +44,7 @@ impl Health {
         Self(disks.into_iter().map(watched).collect())
     }
 
-    /// By the names of ha_cluster_exporter; nothing where there are no disks.
+    /// Returns metrics named as in ha_cluster_exporter; none if there are no disks.
     pub fn families(&self) -> Vec<Family> {
         if self.0.is_empty() {
             return Vec::new();
@@ -63,7 +63,7 @@ impl Health {
             let waits_ms = now.since(seen.began);
             let hangs = seen.is_under_way && waits_ms >= PATIENCE_MS;
             let header = seen.header.filter(|_| !hangs);
-            // The first look has not ended: nobody knows yet.
+            // The first check is still running, so the state is unknown.
             if header.is_none() && seen.is_under_way && !hangs {
                 continue;
             }
@@ -87,7 +87,7 @@ impl Health {
 }
 
 impl Watched {
-    /// What is known. If that is old, somebody goes and looks.
+    /// Returns the last result, and starts a background check if it is stale.
     fn look(self: &Arc<Self>, now: Mono) -> Seen {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let is_fresh = seen.began > Mono::default() && now.since(seen.began) < FRESH_MS;
@@ -117,9 +117,9 @@ mod tests {
     use super::*;
     use crate::counts::Value;
 
-    /// A disk without a UUID, as `sbd` made them before version 2.1, and one that is not there.
+    /// Uses a disk without a UUID, as `sbd` wrote before version 2.1, and a missing disk.
     #[test]
-    fn a_disk_is_well_when_it_can_be_read() {
+    fn readable_disk_is_healthy() {
         let dir = tempfile::tempdir().expect("a directory");
         let (disk, gone) = (dir.path().join("disk"), dir.path().join("gone"));
         std::fs::File::create(&disk)

@@ -1,7 +1,11 @@
-//! The shared disk by which a node is told to end itself, as Debian's `sbd` keeps it.
-//! Enters: sectors of a disk, the name of a node.
-//! Leaves: what stands in a node's slot, and what is written there.
-//! May touch: the disks that it is told to open, past the page cache.
+//! SBD (storage-based death): self-fencing through messages on a shared disk, compatible with
+//! Debian's `sbd`.
+//!
+//! Inputs: disk sectors, a node name.
+//!
+//! Outputs: messages read from and written to a node's slot.
+//!
+//! Side effects: direct I/O on the configured disks.
 
 mod agent;
 mod defaults;

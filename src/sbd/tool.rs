@@ -1,5 +1,6 @@
-//! Prepares shared disks and gives orders on them, in the words of Debian's `sbd`: for machines that do not have that program, and
-//! for `fence_sbd`, which calls it. It watches nothing: that is what the guard does.
+//! Initializes shared disks and sends messages, with the command line of Debian's `sbd`. For hosts
+//! without that program, and for `fence_sbd`, which calls it. It does not watch slots; the guard
+//! does.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -11,25 +12,26 @@ use uuid::Uuid;
 
 use super::{Disk, Error, Header, Message, agent, parallel};
 
-/// A disk that has not taken an order after this time does not take it.
+/// Timeout for writing a message to a disk.
 pub(super) const PATIENCE: Duration = Duration::from_secs(15);
 
-/// What the tool is told.
+/// Command-line arguments of the `sbd` tool.
 #[derive(Debug, Args)]
 pub struct Tool {
-    /// The disk; up to three times
+    /// Shared disk; may be given up to three times
     #[arg(short = 'd', value_name = "DEVICE", required = true)]
     devices: Vec<PathBuf>,
-    /// create: within so many seconds the watchdog of a node resets it
+    /// create: watchdog timeout, within which a node is reset
     #[arg(short = '1', value_name = "SECONDS", default_value_t = 5)]
     watchdog: u32,
-    /// create: so many seconds a new slot is given to show that nobody else took it
+    /// create: time to wait for a competing claim after allocating a slot
     #[arg(short = '2', value_name = "SECONDS", default_value_t = 2)]
     allocate: u32,
-    /// create: at least every so many seconds a node looks at its slot
+    /// create: maximum interval at which a node polls its slot
     #[arg(short = '3', value_name = "SECONDS", default_value_t = 1)]
     look: u32,
-    /// create: after so many seconds an order counts as carried out; twice the watchdog's if not given
+    /// create: time after which a message counts as acted on; defaults to twice the watchdog
+    /// timeout
     #[arg(short = '4', value_name = "SECONDS")]
     msgwait: Option<u32>,
     #[command(subcommand)]
@@ -38,20 +40,20 @@ pub struct Tool {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Prepare the disks; OVERWRITES the first megabyte of each
+    /// Initialize the disks; OVERWRITES the first megabyte of each
     Create,
-    /// Show all slots, and what stands in them
+    /// List all slots and their messages
     List(Ignored),
-    /// Show what the disks say of themselves
+    /// Show the disk headers
     Dump(Ignored),
-    /// Give a node its slot, which it otherwise takes by itself
+    /// Allocate a slot for a node (nodes otherwise do this themselves)
     Allocate {
-        /// The node
+        /// Node name
         node: String,
     },
-    /// Put an order into the slot of a node, and wait until it is certainly carried out
+    /// Send a message to a node's slot and wait until it must have been acted on
     Message {
-        /// The node
+        /// Node name
         node: String,
         /// test, reset, off, crashdump, exit or clear
         #[arg(value_parser = word)]
@@ -59,7 +61,7 @@ enum Command {
     },
 }
 
-/// `fence_sbd` says `list None`, and `sbd` does not mind.
+/// Extra arguments: `fence_sbd` calls `list None`, which `sbd` accepts.
 #[derive(Debug, Args)]
 struct Ignored {
     #[arg(hide = true)]
@@ -71,7 +73,7 @@ fn word(text: &str) -> Result<Message, String> {
     known.ok_or_else(|| "write test, reset, off, crashdump, exit or clear".into())
 }
 
-/// Under the name `sbd`.
+/// Command line when invoked as `sbd`.
 #[derive(Debug, Parser)]
 #[command(
     name = "sbd",
@@ -83,7 +85,8 @@ struct Sbd {
     tool: Tool,
 }
 
-/// Runs the tool if the program was called as `sbd`, and the agent if it was called as `fence_sbd`; the exit status then.
+/// Runs the tool if invoked as `sbd`, or the agent if invoked as `fence_sbd`, and returns the exit
+/// status.
 pub fn called_as(args: &[String]) -> Option<u8> {
     let (name, rest) = args.split_first()?;
     match name.rsplit('/').next() {
@@ -95,18 +98,18 @@ pub fn called_as(args: &[String]) -> Option<u8> {
     Some(match Sbd::try_parse_from(words) {
         Ok(sbd) => run(&sbd.tool),
         Err(e) => {
-            // Who closed standard output reads nothing of it.
+            // The caller may have closed standard output.
             let _ = e.print();
             u8::from(e.use_stderr())
         }
     })
 }
 
-/// Does it; 0, or 1 when it did not work.
+/// Runs the command. Returns 0 on success and 1 on failure.
 pub fn run(tool: &Tool) -> u8 {
     let done = match &tool.command {
         Command::Message { node, message } => give(&tool.devices, node, *message),
-        // One that fails keeps nobody from the others.
+        // Process every disk, even if one fails.
         _ => {
             let done: Vec<_> = tool
                 .devices
@@ -125,11 +128,11 @@ pub fn run(tool: &Tool) -> u8 {
     }
 }
 
-/// What is done to each disk by itself.
+/// Runs a per-disk command.
 fn one(tool: &Tool, device: &Path) -> Result<(), Error> {
     let (name, mut out) = (device.display(), io::stdout().lock());
     let mut say = |text: String| {
-        // Who closed it does not want to know.
+        // The caller may have closed standard output.
         let _ = writeln!(out, "{text}");
     };
     match &tool.command {
@@ -186,8 +189,8 @@ fn one(tool: &Tool, device: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// An order counts when more than half of the disks have it: then the node reads one of those. A disk that hangs keeps it from
-/// none of the others.
+/// Sends a message. It succeeds once a majority of the disks has it, since the node then reads at
+/// least one of them. A hung disk does not block the others.
 pub(super) fn give(devices: &[PathBuf], node: &str, message: Message) -> Result<(), Error> {
     let from = rustix::system::uname()
         .nodename()
@@ -228,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_needs_most_of_the_disks() {
+    fn message_needs_majority_of_disks() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let [a, b, c] = ["a", "b", "c"].map(|name| dir.path().join(name));
         for disk in [&a, &b] {
