@@ -75,7 +75,7 @@ impl Handle {
         if let Err(mpsc::error::TrySendError::Full(_)) =
             self.events.try_send(Event::Happened(event))
         {
-            tracing::warn!("more happens than alerts can be called for: one is left out");
+            tracing::warn!("alert queue is full; dropping an event");
         }
     }
 
@@ -92,7 +92,7 @@ pub fn start(config: Config) -> Handle {
     if let Some(register) = &config.register {
         if let Err(e) = std::fs::create_dir_all(register) {
             tracing::warn!(
-                "alert agents are not registered in {}: {e}",
+                "failed to create alert agent registry {}: {e}",
                 register.display()
             );
         }
@@ -156,7 +156,7 @@ impl Shell {
             match effect {
                 Effect::Run(call) => self.start_agent(call),
                 Effect::Dropped(receiver) => {
-                    tracing::warn!("alert {receiver} is slow: its oldest waiting call is dropped");
+                    tracing::warn!("queue of alert {receiver} is full; dropping its oldest call");
                 }
             }
         }
@@ -205,7 +205,7 @@ async fn call_agent(config: &Config, call: Call, stop: impl Future<Output = ()>)
         How::Exited(0) => return,
         How::Exited(code) => format!("exit status {code}"),
         How::Signaled(signal) => process::signal_text(signal),
-        How::TimedOut => format!("no end within {} ms, so it was killed", call.timeout_ms),
+        How::TimedOut => format!("timed out after {} ms and was killed", call.timeout_ms),
         How::Stopped => "it was stopped".into(),
         How::CannotExec(_, why) => why,
     };
