@@ -105,7 +105,7 @@ pub enum Refusal {
         why: String,
     },
     /// The CIB write failed.
-    #[error("attribute {name} is known, but not in the CIB yet: {why}")]
+    #[error("attribute {name} has not been written to the CIB yet: {why}")]
     Unwritten {
         /// Attribute name.
         name: String,
