@@ -302,7 +302,7 @@ async fn end_by_force(
         .await
         .is_err()
     {
-        tracing::warn!(program = %program.display(), "killed process is still there after 5 s");
+        tracing::warn!(program = %program.display(), "process is still running 5 s after SIGKILL");
         // Reap it whenever it finally exits.
         tokio::spawn(async move { child.wait().await });
     }
@@ -354,7 +354,10 @@ pub fn detach_silent(program: &Path, args: &[&OsStr]) -> io::Result<u32> {
 }
 
 fn apart(program: &Path, args: &[&OsStr], silent: bool) -> io::Result<u32> {
-    #[expect(clippy::disallowed_methods, reason = "this room is the only spawn")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "only this module spawns processes"
+    )]
     let mut command = std::process::Command::new(program);
     command.args(args).stdin(Stdio::null()).process_group(0);
     if silent {

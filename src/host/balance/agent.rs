@@ -109,7 +109,7 @@ fn instance(env: &Env) -> Result<String, Refusal> {
         true => Ok(name.to_owned()),
         false => Err(Refusal::new(
             OcfExit::NOT_CONFIGURED,
-            format!("'{name}' is not the name of a resource"),
+            format!("'{name}' is not a valid resource name"),
         )),
     }
 }
@@ -128,7 +128,7 @@ async fn validate(name: &str, param: &Param) -> Result<Reply, Refusal> {
         return Err(Refusal::new(
             OcfExit::NOT_INSTALLED,
             format!(
-                "strict=true, and {} can't do all: {}",
+                "strict=true, but {} does not support the full configuration: {}",
                 plane.name(),
                 lacks.join("; ")
             ),

@@ -20,7 +20,7 @@ pub fn sync(text: &str) -> Result<Option<SyncDaemon>, String> {
     // The kernel's rules for interface names.
     if interface.len() > 15 || interface.contains('/') {
         return Err(format!(
-            "'{interface}' is not the name of an interface; write for example eth1 id 51"
+            "'{interface}' is not a valid interface name; use, for example, eth1 id 51"
         ));
     }
     let mut sync = SyncDaemon {
@@ -41,7 +41,8 @@ pub fn sync(text: &str) -> Result<Option<SyncDaemon>, String> {
             "group" => sync.group = Some(group(value)?),
             _ => {
                 return Err(format!(
-                    "there is no word '{word}'; behind the interface it has id, maxlen, port, ttl and group"
+                    "unknown keyword '{word}'; the interface may be followed by id, maxlen, port, \
+                     ttl and group"
                 ));
             }
         }
@@ -52,7 +53,7 @@ pub fn sync(text: &str) -> Result<Option<SyncDaemon>, String> {
 fn group(text: &str) -> Result<IpAddr, String> {
     let ip = text.parse().ok().filter(IpAddr::is_multicast);
     ip.ok_or_else(|| {
-        format!("group '{text}' is no multicast address; write for example 224.0.0.81")
+        format!("group '{text}' is not a multicast address; use, for example, 224.0.0.81")
     })
 }
 
@@ -70,7 +71,7 @@ pub fn timeouts(text: &str) -> Result<Timeouts, String> {
             "udp" => &mut timeouts.udp_s,
             _ => {
                 return Err(format!(
-                    "there is no word '{word}'; write for example tcp 900 tcpfin 120 udp 300"
+                    "unknown keyword '{word}'; use, for example, tcp 900 tcpfin 120 udp 300"
                 ));
             }
         };
@@ -104,7 +105,7 @@ pub fn identity(text: &str) -> Result<Option<Identity>, String> {
             ["key", file] if file.starts_with('/') => key = Some(file.to_owned()),
             _ => {
                 return Err(format!(
-                    "'{}' is not understood; write certificate /PATH/TO/FILE; key /PATH/TO/FILE",
+                    "invalid setting '{}'; use certificate /PATH/TO/FILE; key /PATH/TO/FILE",
                     item.text()
                 ));
             }
@@ -112,7 +113,7 @@ pub fn identity(text: &str) -> Result<Option<Identity>, String> {
     }
     match (certificate, key) {
         (None, None) => Ok(None),
-        (None, Some(_)) => Err("there is a key without a certificate; add certificate FILE".into()),
+        (None, Some(_)) => Err("key is set without a certificate; add certificate FILE".into()),
         (Some(certificate), key) => Ok(Some(Identity {
             key: key.unwrap_or_else(|| certificate.clone()),
             certificate,
@@ -133,11 +134,11 @@ mod tests {
         assert_eq!(sync("eth1 syncid 7").unwrap().unwrap().id, 7);
         assert_eq!(sync(" ").unwrap(), None);
         for (text, said) in [
-            ("eth1 VI_1", "there is no word 'VI_1'"),
+            ("eth1 VI_1", "unknown keyword 'VI_1'"),
             ("eth1 id 256", "id '256' is not a number from 0 to 255"),
             ("eth1 port", "port '' is not a number"),
-            ("eth1 group 10.0.0.1", "no multicast address"),
-            ("an-interface-too-long", "not the name of an interface"),
+            ("eth1 group 10.0.0.1", "not a multicast address"),
+            ("an-interface-too-long", "not a valid interface name"),
         ] {
             let error = sync(text).unwrap_err();
             assert!(error.contains(said), "{error}");
@@ -152,7 +153,7 @@ mod tests {
         assert!(
             timeouts("900 120 300")
                 .unwrap_err()
-                .contains("write for example")
+                .contains("use, for example,")
         );
 
         let one = identity("certificate /a.pem").unwrap().unwrap();

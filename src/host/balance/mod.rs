@@ -59,7 +59,7 @@ pub fn main(call: &Call) -> u8 {
         Call::Serve(namespace) => match serve::main(&ocf::env(), namespace) {
             Ok(()) => 0,
             Err(error) => {
-                tracing::error!(error, "virtual servers are not served");
+                tracing::error!(error, "balancer process failed");
                 1
             }
         },

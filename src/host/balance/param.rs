@@ -59,7 +59,7 @@ pub(super) fn read(given: &Env) -> Result<Param, Refusal> {
         "nftables" => Wanted::Nftables,
         other => {
             return Err(Refusal::config(format!(
-                "parameter plane: '{other}' is not known; write auto, ipvs or nftables"
+                "parameter plane: unknown value '{other}'; use auto, ipvs or nftables"
             )));
         }
     };
@@ -78,7 +78,7 @@ fn pipes(text: &str) -> Result<Vec<String>, Refusal> {
     match words.iter().find(|word| !word.starts_with('/')) {
         None => Ok(words),
         Some(word) => Err(Refusal::config(format!(
-            "parameter fifo: '{word}' is not a path; write for example /run/servers.fifo"
+            "parameter fifo: '{word}' is not an absolute path; use, for example, /run/servers.fifo"
         ))),
     }
 }
@@ -146,7 +146,8 @@ fn drained(text: &str, service: &Service) -> Result<Vec<SocketAddr>, Refusal> {
                     .map(|real| real.address.to_string())
                     .collect();
                 Refusal::config(format!(
-                    "parameter drained: '{word}' is none of the real servers; they are {}",
+                    "parameter drained: '{word}' is not a configured real server; valid values \
+                     are {}",
                     known.join(", ")
                 ))
             })

@@ -86,9 +86,7 @@ impl Place {
         }
         let started = command.spawn().map(drop);
         started.map_err(|error| {
-            Refusal::error(format!(
-                "failed to start the process that checks servers: {error}"
-            ))
+            Refusal::error(format!("failed to start the balancer process: {error}"))
         })
     }
 
@@ -164,7 +162,7 @@ impl Place {
                 match read.and_then(|bytes| serde_json::from_slice(&bytes).map_err(|error| error.to_string())) {
                     Ok(record) => Some((name, record)),
                     Err(error) => {
-                        tracing::error!(file = %path.display(), error, "what was known of a virtual server can't be read");
+                        tracing::error!(file = %path.display(), error, "failed to read the saved state of a virtual server");
                         None
                     }
                 }

@@ -30,8 +30,8 @@ pub(super) async fn run(program: &Program, limit: Duration) -> Result<Ended, Str
 pub(super) fn text(how: &How, limit: Duration) -> String {
     match how {
         How::Exited(status) => format!("exit status {status}"),
-        How::Signaled(signal) => format!("ended by signal: {}", signal_text(*signal)),
+        How::Signaled(signal) => format!("terminated by signal: {}", signal_text(*signal)),
         How::TimedOut | How::Stopped => format!("killed after {} s", limit.as_secs_f64()),
-        How::CannotExec(_, error) => format!("can't be run: {error}"),
+        How::CannotExec(_, error) => format!("failed to execute: {error}"),
     }
 }

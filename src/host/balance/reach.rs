@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(7);
 const BIRTH: Duration = Duration::from_secs(11);
 
 /// Reason reported for a process that had to be killed.
-const HANGS: &str = "did not answer";
+const HANGS: &str = "did not respond";
 
 /// Sends a request, replacing the process if it is dead or hung. The new process adopts the
 /// existing tables, so connections survive.
@@ -29,7 +29,7 @@ pub(super) async fn call(place: &Place, request: &Request) -> Result<Reply, Refu
     loop {
         let (stream, was_there) = connect(place).await?;
         if !was_there {
-            trouble.get_or_insert("had ended");
+            trouble.get_or_insert("had exited");
         }
         match exchange(stream, request).await {
             Ok(reply) => return Ok(degraded(request, reply, trouble)),
@@ -44,7 +44,7 @@ pub(super) async fn call(place: &Place, request: &Request) -> Result<Reply, Refu
             }
             Err(_) => {
                 return Err(Refusal::error(
-                    "the process that checks servers does not answer, nor does a new one",
+                    "the balancer process does not respond, even after a restart",
                 ));
             }
         }
@@ -62,7 +62,7 @@ fn degraded(request: &Request, reply: Reply, trouble: Option<&str>) -> Reply {
     Reply {
         exit: OcfExit::DEGRADED,
         reason: Some(format!(
-            "the process that checks servers {what}; there is a new one, and connections went on"
+            "the balancer process {what}; it was restarted without interrupting connections"
         )),
     }
 }
@@ -88,7 +88,7 @@ async fn connect(place: &Place) -> Result<(UnixStream, bool), Refusal> {
             Err(error) if Instant::now() > until => {
                 let socket = place.socket();
                 return Err(Refusal::error(format!(
-                    "the process that checks servers does not start: {}: {error}",
+                    "the balancer process failed to start: {}: {error}",
                     socket.display()
                 )));
             }

@@ -19,7 +19,7 @@ pub enum Front {
 
 /// Transport protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[expect(missing_docs, reason = "the words say it")]
+#[expect(missing_docs, reason = "the variants are self-explanatory")]
 pub enum Protocol {
     Tcp,
     Udp,
@@ -28,7 +28,7 @@ pub enum Protocol {
 
 /// Scheduling algorithm, by its IPVS name. // spec keepalived §4.2
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[expect(missing_docs, reason = "the words are the kernel's")]
+#[expect(missing_docs, reason = "the variants are the IPVS scheduler names")]
 pub enum Scheduler {
     Rr,
     Wrr,

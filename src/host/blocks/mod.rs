@@ -97,14 +97,14 @@ pub struct Tree {
 /// # Errors
 /// Returns the problem and its line.
 pub fn read_parameter(name: &str, text: &str) -> Result<Vec<Item>, Broken> {
-    let include = |_: &str, _: &str| Err("a parameter is the same on all nodes".to_owned());
+    let include = |_: &str, _: &str| Err("a parameter must be the same on all nodes".to_owned());
     let tree = read_with(name, text, None, &include, true)?;
     match tree.hosts.first_key_value() {
         None => Ok(tree.items),
         Some((host, line)) => Err(Broken::new(
             name,
             *line,
-            format!("@{host} is a condition for hosts, which a parameter can't have"),
+            format!("host condition @{host} is not allowed in a parameter"),
         )
         .cure("give the resource a second set of parameters, with a rule for the node")),
     }
@@ -148,7 +148,7 @@ fn read_with(
             &block.at,
             format!("the block {} is never closed", block.text()),
         )
-        .cure("add a } where it ends")),
+        .cure("add the closing }")),
     }
 }
 
@@ -172,8 +172,10 @@ impl Reader<'_> {
     fn file(&mut self, file: &str, text: &str, depth: usize) -> Result<(), Broken> {
         self.files += 1;
         if depth > DEPTH || self.files > FILES {
-            return Err(Broken::new(file, 1, "files include each other without end")
-                .cure("remove the include that leads back"));
+            return Err(
+                Broken::new(file, 1, "includes are circular or too deeply nested")
+                    .cure("remove the circular include"),
+            );
         }
         let mut lines = (1..).zip(text.lines());
         while let Some((number, first)) = lines.next() {
@@ -229,9 +231,9 @@ impl Reader<'_> {
         self.made += 1;
         if self.made > MADE || self.within > DEPTH {
             let text = format!(
-                "its names and series make more than {MADE} lines, or lead back to each other"
+                "variables and sequences expand to more than {MADE} lines or are recursive"
             );
-            return Err(Broken::at(at, text).cure("write the lines out that are needed"));
+            return Err(Broken::at(at, text).cure("write out the required lines"));
         }
         self.within += 1;
         self.line(at, line, depth)?;
@@ -249,7 +251,7 @@ impl Reader<'_> {
                 Token::Close => {
                     self.end(at, std::mem::take(&mut words), depth)?;
                     let Some(done) = self.open.pop() else {
-                        return Err(Broken::at(at, "a } closes nothing")
+                        return Err(Broken::at(at, "unmatched }")
                             .cure("remove it, or add the line that opens its block"));
                     };
                     self.level().push(done);
@@ -295,8 +297,9 @@ impl Reader<'_> {
             };
             count += 1;
             if count > REPLACED || line.len() + found.value.len() > LINE {
-                let text = "the line gets too long when its names are replaced, or they lead back to each other";
-                return Err(Broken::at(at, text).cure("write it out"));
+                let text = "the line gets too long during variable substitution, or its variables are \
+                     recursive";
+                return Err(Broken::at(at, text).cure("write the line without variables"));
             }
             let is_known = |(known, _): &(Place, String)| known.file == at.file;
             if found.is_folder && !self.tree.folders.iter().any(is_known) {
@@ -329,8 +332,8 @@ impl Reader<'_> {
             match last.filter(|item| item.block.is_none()) {
                 Some(item) => item,
                 None => {
-                    return Err(Broken::at(at, "a { without a name in front of it")
-                        .cure("write what the block is, for example vrrp_instance VI_1 {"));
+                    return Err(Broken::at(at, "{ without a block name")
+                        .cure("name the block, for example vrrp_instance VI_1 {"));
                 }
             }
         } else {
@@ -374,8 +377,8 @@ impl Reader<'_> {
             );
         };
         let files = (self.include)(&at.file, pattern).map_err(|why| {
-            Broken::at(at, format!("{pattern} can't be included: {why}"))
-                .cure("copy the file here, too, or remove the line")
+            Broken::at(at, format!("failed to include {pattern}: {why}"))
+                .cure("copy the file to this host, or remove the line")
         })?;
         if files.is_empty() {
             self.tree.missing.push((at.clone(), pattern.clone()));
@@ -520,7 +523,7 @@ mod tests {
         let why = |text: &str| read_parameter("config", text).unwrap_err().to_string();
         assert_eq!(
             why("quorum 1\n@h1 quorum 2"),
-            "config:2: @h1 is a condition for hosts, which a parameter can't have"
+            "config:2: host condition @h1 is not allowed in a parameter"
         );
         assert!(why("include /etc/x").contains("the same on all nodes"));
         assert!(why("real_server 10.0.0.1 80 {").contains("never closed"));

@@ -27,14 +27,14 @@ pub(super) fn read<'l>(at: &Place, line: &'l str) -> Result<Option<Series<'l>>, 
     let wrong = |why: &str| Broken::at(at, format!("~{word}(...): {why}"));
     if word == "FILE" {
         return Err(
-            wrong("lines of another file, which are not read here").cure("write the lines out")
+            wrong("reading values from a file is not supported").cure("write out the lines")
         );
     }
     if !matches!(word, "SEQ" | "SEQx" | "LST") {
         return Ok(None);
     }
     let Some((inner, line)) = rest.split_once(')') else {
-        return Err(wrong("the ) is missing").cure("close it in front of what is to be repeated"));
+        return Err(wrong("missing )").cure("add it before the text to repeat"));
     };
     let found = match word {
         "LST" => list(inner),
@@ -45,7 +45,7 @@ pub(super) fn read<'l>(at: &Place, line: &'l str) -> Result<Option<Series<'l>>, 
             "LST" => "~LST(NAME, first, second) ...",
             _ => "~SEQ(NAME, FIRST, STEP, LAST) ...",
         };
-        wrong(&why).cure(format!("write {example}, with at most {VALUES} values"))
+        wrong(&why).cure(format!("use {example}, with at most {VALUES} values"))
     })?;
     Ok(Some(Series {
         names,
@@ -61,22 +61,22 @@ fn sequence(inner: &str, in_hex: bool) -> Result<Found<'_>, String> {
     let name = words
         .next()
         .filter(|name| !name.is_empty())
-        .ok_or("it names no name")?;
+        .ok_or("missing variable name")?;
     let numbers: Vec<i64> = words.map(number).collect::<Result<_, _>>()?;
     let towards = |from: i64, to: i64| if to < from { -1 } else { 1 };
     let (from, step, to) = match numbers[..] {
         [to] => (to.signum(), to.signum(), to),
         [from, to] => (from, towards(from, to), to),
         [from, step, to] => (from, step, to),
-        _ => return Err("one to three numbers belong behind the name".to_owned()),
+        _ => return Err("expected one to three numbers after the variable name".to_owned()),
     };
     if from != to && (to - from).signum() != step.signum() {
-        return Err(format!("no steps of {step} lead from {from} to {to}"));
+        return Err(format!("step {step} does not lead from {from} to {to}"));
     }
     let count = (to - from).checked_div(step).unwrap_or(0);
     let count = usize::try_from(count).unwrap_or(usize::MAX);
     if count >= VALUES {
-        return Err(format!("{from} to {to} are too many values"));
+        return Err(format!("range {from} to {to} has too many values"));
     }
     let mut values = Vec::new();
     let mut value = from;
@@ -108,21 +108,25 @@ fn number(text: &str) -> Result<i64, String> {
         .filter(|it| (0..1 << 40).contains(it));
     number
         .map(|it| it * sign)
-        .ok_or(format!("{text:?} is no number"))
+        .ok_or(format!("{text:?} is not a number"))
 }
 
 fn list(inner: &str) -> Result<Found<'_>, String> {
     let mut items = items(inner)?.into_iter();
     let names = items.next().unwrap_or_default();
     if names.iter().any(|name| name.is_empty()) || names.is_empty() {
-        return Err("it names no name".to_owned());
+        return Err("missing variable name".to_owned());
     }
     let values: Vec<Vec<&str>> = items.collect();
     if values.is_empty() || values.len() > VALUES {
-        return Err(format!("it has {} values", values.len()));
+        return Err(format!("invalid number of values: {}", values.len()));
     }
     if let Some(other) = values.iter().find(|values| values.len() != names.len()) {
-        return Err(format!("{} names, but {:?}", names.len(), other.join(", ")));
+        return Err(format!(
+            "expected {} values, but got {:?}",
+            names.len(),
+            other.join(", ")
+        ));
     }
     let owned = |values: Vec<&str>| values.into_iter().map(str::to_owned).collect();
     Ok((names, values.into_iter().map(owned).collect()))
@@ -135,11 +139,11 @@ fn items(inner: &str) -> Result<Vec<Vec<&str>>, String> {
     while !rest.is_empty() {
         let item;
         if let Some(braced) = rest.strip_prefix('{') {
-            let (together, behind) = braced.split_once('}').ok_or("a } is missing")?;
+            let (together, behind) = braced.split_once('}').ok_or("missing }")?;
             item = together.split(',').map(str::trim).collect();
             rest = behind.trim_start();
             if !rest.is_empty() && !rest.starts_with(',') {
-                return Err(format!("a comma is missing in front of {rest:?}"));
+                return Err(format!("missing comma before {rest:?}"));
             }
             rest = rest.trim_start_matches(',').trim_start();
         } else {

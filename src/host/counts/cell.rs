@@ -57,7 +57,7 @@ pub struct Histogram {
 impl Histogram {
     /// Creates an empty histogram with these ascending bounds.
     pub const fn new(name: &'static str, help: &'static str, bounds: &'static [f64]) -> Self {
-        assert!(bounds.len() <= MOST, "it has place for so many bounds");
+        assert!(bounds.len() <= MOST, "too many histogram bounds");
         Self {
             name,
             help,

@@ -26,54 +26,55 @@ const DISK_TIMES: &[f64] = &[
 /// Leader changes.
 pub static LEADER_CHANGES: Counter = Counter::new(
     "systole_leader_changes",
-    "Changes of the leader that this node saw.",
+    "Number of leader changes seen by this node.",
 );
 
 /// Remaining fraction of the lease at each renewal.
 pub static LEASE_MARGIN: Histogram = Histogram::new(
     "systole_lease_margin_ratio",
-    "Part of this node's lease that was left when it was renewed.",
+    "Fraction of this node's lease remaining when it was renewed.",
     &[0.05, 0.1, 0.2, 0.33, 0.5, 0.67, 0.8, 0.9, 1.0],
 );
 
 /// Lease expirations.
 pub static LEASE_LOSSES: Counter = Counter::new(
     "systole_lease_losses",
-    "Times that this node's lease ran out.",
+    "Number of times this node's lease expired.",
 );
 
 /// Heartbeat timeouts by peer. Leader only.
 pub static SUSPICIONS: By<1, u64> = By::counters(
     "systole_suspicions",
-    "Times that this node, as the leader, found another one silent for too long.",
+    "Number of times this node, as leader, suspected an unresponsive peer.",
     ["peer"],
 );
 
 /// Withdrawn suspicions by peer. Leader only.
 pub static WITHDRAWN: By<1, u64> = By::counters(
     "systole_suspicions_withdrawn",
-    "Times that a silent node was heard again before it was given up: failovers that were nearly for nothing.",
+    "Number of times a suspected peer responded again before being declared lost, narrowly \
+     avoiding a failover.",
     ["peer"],
 );
 
 /// Node losses by node and type of proof.
 pub static NODE_LOSSES: By<2, u64> = By::counters(
     "systole_node_losses",
-    "Losses of nodes that were proven, and recovered from, while this node watched.",
+    "Number of proven node losses, with recovery, observed by this node.",
     ["node", "proof"],
 );
 
 /// Fencing operations by target and result.
 pub static FENCING: By<2, u64> = By::counters(
     "systole_fencing",
-    "Fencing that this node saw to, by whom it was for and how it ended.",
+    "Number of fencing operations handled by this node, by target and result.",
     ["node", "result"],
 );
 
 /// Fencing duration by target.
 pub static FENCING_TIME: By<1, Spread> = By::histograms(
     "systole_fencing_seconds",
-    "How long fencing took that this node saw to.",
+    "Duration of fencing operations handled by this node.",
     ["node"],
     TIMES,
 );
@@ -81,42 +82,42 @@ pub static FENCING_TIME: By<1, Spread> = By::histograms(
 /// Commit latency. Leader only.
 pub static COMMIT: Histogram = Histogram::new(
     "systole_commit_seconds",
-    "A write of this node as the leader, from the proposal until a majority has it.",
+    "Time from proposing a write on this node, as leader, until a majority has stored it.",
     DISK_TIMES,
 );
 
 /// Log sync latency, which every step of a failover incurs.
 pub static DISK_SYNC: Histogram = Histogram::new(
     "systole_disk_sync_seconds",
-    "One write of the log, until this node's disk has it for good.",
+    "Time to sync one Raft log write to this node's disk.",
     DISK_TIMES,
 );
 
 /// Policy engine run time.
 pub static DECISION: Histogram = Histogram::new(
     "systole_decision_seconds",
-    "One decision of the policy, on this node as the leader.",
+    "Duration of one policy engine run on this node, as leader.",
     TIMES,
 );
 
 /// Transitions by result.
 pub static TRANSITIONS: By<1, u64> = By::counters(
     "systole_transitions",
-    "Plans that this node walked as the leader, by how they ended.",
+    "Number of transitions executed by this node as leader, by result.",
     ["result"],
 );
 
 /// Transition duration.
 pub static TRANSITION_TIME: Histogram = Histogram::new(
     "systole_transition_seconds",
-    "How long it took to walk a plan.",
+    "Time taken to execute a transition.",
     TIMES,
 );
 
 /// Action duration by agent rather than resource, to keep cardinality low.
 pub static ACTIONS: By<2, Spread> = By::histograms(
     "systole_action_seconds",
-    "How long agents took on this node.",
+    "Duration of agent actions on this node.",
     ["agent", "action"],
     TIMES,
 );
@@ -124,28 +125,30 @@ pub static ACTIONS: By<2, Spread> = By::histograms(
 /// Action failures by resource, action and reason.
 pub static ACTION_FAILURES: By<3, u64> = By::counters(
     "systole_action_failures",
-    "Agents that failed on this node, by why: their exit status, their time limit, or that they are not installed.",
+    "Number of failed agent actions on this node, by reason: exit status, timeout or agent not \
+     installed.",
     ["resource", "action", "reason"],
 );
 
 /// Virtual address activations by resource.
 pub static ADDRESS_MOVES: By<1, u64> = By::counters(
     "systole_address_moves",
-    "Times that a virtual address began to answer on this node.",
+    "Number of times a virtual address became active on this node.",
     ["resource"],
 );
 
 /// Waits on a full queue, by queue.
 pub static QUEUE_FULL: By<1, u64> = By::counters(
     "systole_queue_full",
-    "Times that somebody had to wait because a queue was full.",
+    "Number of times a sender had to wait because a queue was full.",
     ["queue"],
 );
 
 /// Unconfirmed changes by outcome.
 pub static TRIALS: By<1, u64> = By::counters(
     "systole_trials",
-    "Changes on trial that ended by way of this node: confirmed, returned by somebody, or expired.",
+    "Number of unconfirmed changes resolved through this node: confirmed, rolled back manually, \
+     or expired.",
     ["end"],
 );
 

@@ -88,7 +88,7 @@ impl Nft {
         let cause = match ended.how {
             How::Exited(0) => return Ok(ended.stdout.text()),
             How::Exited(_) => first_complaint(&ended.stderr.text()),
-            How::TimedOut => format!("nft did not end within {} s", PATIENCE.as_secs()),
+            How::TimedOut => format!("nft timed out after {} s", PATIENCE.as_secs()),
             How::CannotExec(_, text) => format!("{}: {text}", self.program.display()),
             How::Signaled(signal) => format!("nft was killed by signal {signal}"),
             How::Stopped => "nft was stopped".to_owned(),

@@ -140,7 +140,7 @@ pub fn namespace(name: &str) -> Result<PathBuf, Refusal> {
     match name.contains('/') || name.starts_with('.') {
         false => Ok(Path::new("/run/netns").join(name)),
         true => Err(Refusal::config(format!(
-            "parameter network_namespace: '{name}' is not a name as `ip netns list` shows it"
+            "parameter network_namespace: '{name}' is not a valid name; see `ip netns list`"
         ))),
     }
 }
@@ -155,7 +155,7 @@ pub fn enter(name: &str) -> Result<(), Refusal> {
         Refusal::new(
             OcfExit::NOT_INSTALLED,
             format!(
-                "parameter network_namespace: {}: {e}; `ip netns add {name}` makes it",
+                "parameter network_namespace: {}: {e}; create it with `ip netns add {name}`",
                 path.display()
             ),
         )

@@ -9,21 +9,22 @@ pub fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> String {
     match error.kind() {
         AddrInUse => match holder(address) {
             Some((pid, name)) if name == "systole" => format!(
-                "{address}: in use by systole (process {pid}): this node is running already, or another one has the same port"
+                "{address}: in use by systole (process {pid}): this node is already running, or \
+                 another node uses the same port"
             ),
             Some((pid, name)) => format!(
-                "{address}: in use by {name} (process {pid}): stop it, or let this node use another port"
+                "{address}: in use by {name} (process {pid}): stop it, or configure another port"
             ),
             None => format!(
-                "{address}: in use: `ss -ltnp 'sport = :{port}'` as root tells by whom; stop it, or let this node use \
-                 another port"
+                "{address}: in use: run `ss -ltnp 'sport = :{port}'` as root to find the process; \
+                 stop it, or configure another port"
             ),
         },
-        AddrNotAvailable => format!(
-            "{address}: no interface of this machine has this address (`ip address` lists what there is)"
-        ),
+        AddrNotAvailable => {
+            format!("{address}: no interface of this host has this address (see `ip address`)")
+        }
         PermissionDenied if port < 1024 => {
-            format!("{address}: ports below 1024 are for root: run it as root, or use another port")
+            format!("{address}: ports below 1024 require root: run as root, or use another port")
         }
         _ => format!("{address}: {error}"),
     }

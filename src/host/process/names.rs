@@ -109,7 +109,7 @@ pub fn addresses(host: &str) -> io::Result<Vec<IpAddr>> {
     match addresses.is_empty() {
         true => Err(io::Error::new(
             io::ErrorKind::NotFound,
-            format!("nobody knows an address of `{host}`"),
+            format!("cannot resolve host name `{host}`"),
         )),
         false => Ok(addresses),
     }

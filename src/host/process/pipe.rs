@@ -22,7 +22,7 @@ pub fn write_line(pipe: &Path, line: &str) -> io::Result<()> {
         .custom_flags(nix::libc::O_NONBLOCK)
         .open(pipe)?;
     if !file.metadata()?.file_type().is_fifo() {
-        return Err(io::Error::other("it is no named pipe"));
+        return Err(io::Error::other("not a named pipe"));
     }
     // The line is shorter than `PIPE_BUF`, so concurrent writes do not interleave.
     file.write_all(format!("{line}\n").as_bytes())

@@ -66,7 +66,7 @@ impl Secret {
     pub fn write(&self, secrets: &Path) -> io::Result<()> {
         if !is_safe(&self.rsc) || !is_safe(&self.param) {
             let why = format!(
-                "{:?} or {:?} can't be the name of a file",
+                "{:?} or {:?} is not a valid file name",
                 self.rsc, self.param
             );
             return Err(io::Error::new(io::ErrorKind::InvalidInput, why));

@@ -45,16 +45,16 @@ impl Usage {
     pub fn families<const N: usize>(all: [(&str, Option<Self>); N]) -> Vec<Family> {
         let mut cpu = Family::new(
             "systole_process_cpu_seconds",
-            "Processor time that our processes have used.",
+            "CPU time used by Systole processes.",
             Kind::Counter,
         );
         let mut memory = Family::gauge(
             "systole_process_resident_memory_bytes",
-            "Memory that our processes hold.",
+            "Resident memory of Systole processes.",
         );
         let mut files = Family::gauge(
             "systole_process_open_fds",
-            "Files and connections that our processes hold open.",
+            "Number of open file descriptors of Systole processes.",
         );
         for (process, usage) in all {
             let Some(usage) = usage else { continue };

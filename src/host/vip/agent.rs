@@ -84,7 +84,7 @@ async fn start(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     if param.wanted.lease {
         let held = std::fs::File::open("/dev/null")
             .and_then(|nothing| announce::spawn(env, "hold", nothing.into()));
-        held.map_err(|e| Refusal::error(format!("failed to start the address's holder: {e}")))?;
+        held.map_err(|e| Refusal::error(format!("failed to start the address lease holder: {e}")))?;
     }
     if adds && param.wanted.ip.is_ipv6() && !param.wanted.nodad {
         await_unique(&kernel, param, home).await?;
@@ -92,14 +92,14 @@ async fn start(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     // Connections that an earlier move left on `lo` continue there until the address is usable
     // here.
     let reclaimed = drain::reclaim(&kernel, env, param, param.wanted.ip).await;
-    reclaimed
-        .map_err(|e| Refusal::error(format!("failed to take the address back from lo: {e}")))?;
+    reclaimed.map_err(|e| Refusal::error(format!("failed to reclaim the address from lo: {e}")))?;
     let link = seen.link(home.link);
     if link.broadcast && !link.is_ethernet() {
         let nic = &link.name;
         drop(writeln!(
             io::stderr(),
-            "interface {nic} is no Ethernet, so nobody is told that the address is here now: neighbours find out when they ask again"
+            "interface {nic} is not Ethernet, so the address is not announced: neighbours learn \
+             of it when they next resolve it"
         ));
     }
     if !link.is_ethernet() || param.announcing.count == 0 {
@@ -136,11 +136,14 @@ async fn stop(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     }
     if let Some(ip) = drained(param) {
         let forgotten = drain::forget(ip).await;
-        forgotten
-            .map_err(|e| Refusal::error(format!("failed to remove the rules of a move: {e}")))?;
+        forgotten.map_err(|e| {
+            Refusal::error(format!(
+                "failed to remove the connection draining rules: {e}"
+            ))
+        })?;
     }
     let reclaimed = drain::reclaim(&kernel, env, param, param.wanted.ip).await;
-    reclaimed.map_err(|e| Refusal::error(format!("failed to take the address from lo: {e}")))?;
+    reclaimed.map_err(|e| Refusal::error(format!("failed to remove the address from lo: {e}")))?;
     Ok(OcfExit::OK)
 }
 
@@ -154,7 +157,9 @@ async fn migrate_to(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     if let Some(ip) = drained(param) {
         let kernel = Kernel::connect()?;
         if let Err(e) = drain::leave(&kernel, env, param, ip).await {
-            warn(&format!("open connections end with this move: {e}"));
+            warn(&format!(
+                "failed to drain open connections; this move drops them: {e}"
+            ));
         }
     }
     stop(env, param).await
@@ -178,7 +183,7 @@ async fn migrate_from(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     };
     if let Err(e) = watched {
         warn(&format!(
-            "connections to the node that had the address end: {e}"
+            "failed to forward connections to the previous node; they are dropped: {e}"
         ));
     }
     Ok(started)
@@ -205,7 +210,8 @@ pub(super) async fn remove(kernel: &Kernel, param: &Param) -> Result<(), Refusal
     }
     let ip = param.wanted.ip;
     Err(Refusal::error(format!(
-        "address {ip} comes back whenever it is removed: somebody else manages it, too; `ip monitor address` shows when"
+        "address {ip} reappears after each removal: another program also manages it; watch it \
+         with `ip monitor address`"
     )))
 }
 
@@ -276,7 +282,7 @@ async fn await_carrier(
             }
             None => {
                 return Err(Refusal::error(
-                    "the interface vanished while it was switched on".to_owned(),
+                    "the interface disappeared while it was being brought up".to_owned(),
                 ));
             }
             Some(_) => tokio::time::sleep(Duration::from_millis(10)).await,
@@ -321,8 +327,8 @@ async fn await_unique(kernel: &Kernel, param: &Param, home: Home) -> Result<(), 
                 tokio::time::sleep(Duration::from_millis(10)).await;
                 continue;
             }
-            Some(_) => "duplicate detection did not end; check the link, or set nodad=true",
-            None => "it vanished again",
+            Some(_) => "duplicate address detection timed out; check the link, or set nodad=true",
+            None => "it disappeared after being added",
         };
         remove(kernel, param).await?;
         return Err(Refusal::error(format!(

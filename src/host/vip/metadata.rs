@@ -5,7 +5,8 @@ use crate::ocf::{About, Parameter, parameter};
 pub(super) const ABOUT: About = About {
     name: "IPaddr2",
     short: "Virtual IPv4 and IPv6 addresses",
-    long: "Sets a virtual IPv4 or IPv6 address on an interface and announces it to the network, by netlink and raw frames, without helper programs.",
+    long: "Adds a virtual IPv4 or IPv6 address to an interface and announces it to the network, \
+         using netlink and raw frames without helper programs.",
     parameters: PARAMETERS,
     actions: ACTIONS,
     own: &["announce", "hold", "keep", "forward"],
@@ -61,7 +62,8 @@ const PARAMETERS: &[Parameter] = &[
         "boolean",
         Some("false"),
         "Direct routing",
-        "The address may be on loopback while it is not here: start moves it from there, stop puts it back.",
+        "Keep the address on loopback while it is inactive on this node: start removes it from \
+         loopback, and stop puts it back.",
     ),
     parameter(
         "lvs_ipv6_addrlabel",
@@ -110,21 +112,21 @@ const PARAMETERS: &[Parameter] = &[
         "integer",
         Some("5"),
         "Announcements in a burst",
-        "How often the address is announced after start; the first before start ends. 0 = never.",
+        "Number of announcements after start; the first is sent before start returns. 0 = none.",
     ).reloadable(),
     parameter(
         "arp_count_refresh",
         "integer",
         Some("0"),
         "Announcements at each monitor",
-        "How often each recurring monitor announces the address.",
+        "Number of announcements sent by each recurring monitor.",
     ).reloadable(),
     parameter(
         "arp_bg",
         "boolean",
         Some("true"),
         "Announce in the background",
-        "When false, start ends only after the whole first burst, and there is no second one.",
+        "If false, start returns only after the whole first burst, and there is no second burst.",
     ).reloadable(),
     parameter(
         "arp_again",
@@ -137,8 +139,9 @@ const PARAMETERS: &[Parameter] = &[
         "arp_refresh",
         "integer",
         Some("0"),
-        "Seconds between refreshing announcements",
-        "Announce for as long as the address is here, and at once when a link changed. 0 = no.",
+        "Seconds between periodic announcements",
+        "Keep announcing while the address is active, and immediately after a link change. 0 = \
+         disabled.",
     ).reloadable(),
     parameter(
         "arp_sender",
@@ -166,7 +169,7 @@ const PARAMETERS: &[Parameter] = &[
         "boolean",
         Some("false"),
         "Duplicate check",
-        "Before start, ask the network for 0.75 s whether another machine has the IPv4 address, and fail if so.",
+        "Before start, probe the network for 0.75 s and fail if another host has the IPv4 address.",
     ).reloadable(),
     parameter(
         "nodad",
@@ -194,7 +197,7 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         NONE,
         "Network namespace",
-        "Name of the network namespace (as in `ip netns`) in which everything is done.",
+        "Name of the network namespace (as in `ip netns`) to operate in.",
     ),
     parameter(
         "check_link_status",
@@ -207,15 +210,21 @@ const PARAMETERS: &[Parameter] = &[
         "lease",
         "boolean",
         Some("false"),
-        "The address ends by itself",
-        "The kernel gets the address for two seconds at a time, and a process of this agent gives it more for as long as the node's guard lives. So it ends also where daemon and guard were killed and nobody is left to stop it.",
+        "Expire the address automatically",
+        "Adds the address with a lifetime of two seconds, which a helper process renews while the \
+         node's guard is running. The address therefore expires even if both the daemon and the \
+         guard are killed.",
     ),
     parameter(
         "drain",
         "integer",
         Some("0"),
-        "Seconds for open connections after a move",
-        "How long TCP connections may go on where they are, after a planned move of the address. New ones begin on the new node, which sends packets of the others back. For services that run on both nodes, as clones do; needs the meta attribute allow-migrate=true, nftables on both nodes, and one Ethernet for them. 0: connections end with the move.",
+        "Connection drain time in seconds",
+        "How long existing TCP connections may continue on the old node after a planned move. New \
+         connections go to the new node, which forwards packets of existing ones to the old node. \
+         Intended for services that run on both nodes, such as clones. Requires the meta \
+         attribute allow-migrate=true, nftables on both nodes, and a shared Ethernet segment. 0 = \
+         a move drops connections.",
     ).reloadable(),
 ];
 

@@ -88,7 +88,7 @@ pub(crate) fn read(env: &Env, stopping: bool) -> Result<Param, Refusal> {
             && nic.is_none()
         {
             return Err(Refusal::config(format!(
-                "parameter nic: the link-local address {ip} needs it; set nic to the interface"
+                "parameter nic: required for the link-local address {ip}; set nic to the interface"
             )));
         }
         if is_true(env, "unique_clone_address", false)? {
@@ -131,7 +131,8 @@ pub(crate) fn read(env: &Env, stopping: bool) -> Result<Param, Refusal> {
             && drain_s > 0
         {
             return Err(Refusal::config(format!(
-                "parameter drain: connections to the link-local address {ip} can't be kept in a move; leave it out"
+                "parameter drain: not supported for the link-local address {ip}; remove the \
+                 parameter"
             )));
         }
     }
@@ -327,11 +328,11 @@ mod tests {
         );
         assert_eq!(
             reason("ip=fe80::1"),
-            "6: parameter nic: the link-local address fe80::1 needs it; set nic to the interface"
+            "6: parameter nic: required for the link-local address fe80::1; set nic to the interface"
         );
         assert_eq!(
             reason("ip=fe80::1 nic=eth0 drain=30"),
-            "6: parameter drain: connections to the link-local address fe80::1 can't be kept in a move; leave it out"
+            "6: parameter drain: not supported for the link-local address fe80::1; remove the parameter"
         );
         assert_eq!(
             reason("ip=10.0.0.1 nodad=perhaps"),

@@ -36,7 +36,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
                 let param = param::read(env)?;
                 ocf::leave();
                 let done = speaker::run(env, param).await;
-                done.map_err(|e| Refusal::error(format!("the speaker can't run: {e}")))
+                done.map_err(|e| Refusal::error(format!("the VRRP speaker failed: {e}")))
             }
             _ => monitor(env).await,
         }
@@ -66,7 +66,9 @@ async fn start(env: &Env) -> Result<Answer, Refusal> {
             None if Mono::now() >= until => {
                 // Kill our child, since it is unreachable.
                 let _ = child.kill();
-                return Err(Refusal::error("the speaker does not listen".to_owned()));
+                return Err(Refusal::error(
+                    "the VRRP speaker did not open its control socket".to_owned(),
+                ));
             }
             _ => tokio::time::sleep(LOOK).await,
         }
@@ -86,12 +88,12 @@ fn last_words(child: &mut Child) -> Refusal {
         let _ = stderr.take(4096).read_to_string(&mut said);
     }
     let reason = said.trim().trim_start_matches("ocf-exit-reason:");
-    Refusal::error(format!("the speaker ended at once: {reason}"))
+    Refusal::error(format!("the VRRP speaker exited at startup: {reason}"))
 }
 
 async fn answer_of(env: &Env) -> Result<Answer, Refusal> {
     let answer = ask(env, &Request::Status).await?;
-    answer.ok_or_else(|| Refusal::error("the speaker has just ended".to_owned()))
+    answer.ok_or_else(|| Refusal::error("the VRRP speaker exited unexpectedly".to_owned()))
 }
 
 /// Waits for the addresses of a killed speaker to expire. Any that remain belong to something else
@@ -113,7 +115,8 @@ async fn await_absence(param: &Param) -> Result<(), Refusal> {
             Some(here) if Mono::now() >= until => {
                 let name = &seen.link(here.link).name;
                 return Err(Refusal::error(format!(
-                    "address {} is already on interface {name}; remove it there, as the speaker sets it itself",
+                    "address {} is already on interface {name}; remove it, because the VRRP \
+                     speaker adds it itself",
                     here.ip
                 )));
             }
@@ -126,7 +129,10 @@ async fn await_absence(param: &Param) -> Result<(), Refusal> {
 /// read.
 async fn migrate_to(env: &Env) -> Result<(), Refusal> {
     if ask(env, &Request::Status).await?.is_none() {
-        return Err(Refusal::new(OcfExit::NOT_RUNNING, "no speaker runs here"));
+        return Err(Refusal::new(
+            OcfExit::NOT_RUNNING,
+            "the VRRP speaker is not running",
+        ));
     }
     end(env, &Request::HandOver).await
 }
@@ -162,7 +168,7 @@ async fn end(env: &Env, request: &Request) -> Result<(), Refusal> {
     if control::ask(env, request).await.is_err() {
         let killed = control::kill(env).await;
         killed.map_err(|e| {
-            Refusal::error(format!("failed to end a speaker that does not answer: {e}"))
+            Refusal::error(format!("failed to kill the unresponsive VRRP speaker: {e}"))
         })?;
     }
     if param::refuses(env) {
@@ -208,7 +214,10 @@ async fn reload(env: &Env) -> Result<(), Refusal> {
     param::read(env)?;
     match ask(env, &Request::Reload(env.clone())).await? {
         Some(answer) => answer.refusal.map_or(Ok(()), Err),
-        None => Err(Refusal::new(OcfExit::NOT_RUNNING, "no speaker runs")),
+        None => Err(Refusal::new(
+            OcfExit::NOT_RUNNING,
+            "the VRRP speaker is not running",
+        )),
     }
 }
 
@@ -216,7 +225,10 @@ async fn monitor(env: &Env) -> Result<(), Refusal> {
     match ask(env, &Request::Status).await? {
         // A probe that finds nothing needs no exit reason.
         None if ocf::is_probe(env) => Err(Refusal::new(OcfExit::NOT_RUNNING, "")),
-        None => Err(Refusal::new(OcfExit::NOT_RUNNING, "the speaker has ended")),
+        None => Err(Refusal::new(
+            OcfExit::NOT_RUNNING,
+            "the VRRP speaker has exited",
+        )),
         Some(answer) if answer.state == "fault" => Err(Refusal::error(answer.text)),
         Some(answer) => {
             // This output is for operators; the cluster uses the attribute.
@@ -253,5 +265,9 @@ async fn validate(env: &Env) -> Result<Param, Refusal> {
 
 async fn ask(env: &Env, request: &Request) -> Result<Option<Answer>, Refusal> {
     let answer = control::ask(env, request).await;
-    answer.map_err(|e| Refusal::error(format!("the speaker runs and does not answer: {e}")))
+    answer.map_err(|e| {
+        Refusal::error(format!(
+            "the VRRP speaker is running but does not respond: {e}"
+        ))
+    })
 }

@@ -13,7 +13,7 @@ use tokio::io::unix::AsyncFd;
 /// Registers a descriptor with the runtime for readiness notifications.
 #[expect(
     deprecated,
-    reason = "what is given here owns its descriptor, and the other form needs `unsafe`"
+    reason = "the argument owns its descriptor, and the alternative needs `unsafe`"
 )]
 pub(super) fn watched<T: AsRawFd>(owner: T) -> io::Result<AsyncFd<T>> {
     AsyncFd::new(owner)

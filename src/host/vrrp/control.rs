@@ -133,7 +133,9 @@ pub(super) async fn kill(env: &Env) -> io::Result<()> {
         .pid()
         .and_then(rustix::process::Pid::from_raw);
     let Some(pid) = pid else {
-        return Err(io::Error::other("nobody knows the speaker's process"));
+        return Err(io::Error::other(
+            "cannot determine the PID of the VRRP speaker",
+        ));
     };
     match rustix::process::kill_process(pid, rustix::process::Signal::KILL) {
         // It has already exited.

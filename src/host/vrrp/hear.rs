@@ -45,7 +45,7 @@ pub struct Heard {
 
 /// A rejected advert for this virtual router.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("dropped an advert of {from}: {why}")]
+#[error("dropped an advert from {from}: {why}")]
 pub struct Dropped {
     /// Sender address.
     pub from: IpAddr,
@@ -55,25 +55,25 @@ pub struct Dropped {
 
 /// Reason for rejecting an advert.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[expect(missing_docs, reason = "the texts say it")]
+#[expect(missing_docs, reason = "the error messages document the variants")]
 pub enum Why {
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    #[error("it has version {0}, ours is {1}; set version={0} here, or version {1} there")]
+    #[error("version is {0}, expected {1}; set version={0} here, or version {1} on the peer")]
     Version(u8, u8),
-    #[error("its time to live is {0}, not within {1} to {2}: a router is in between")]
+    #[error("TTL is {0}, expected {1} to {2}: the advert crossed a router")]
     Ttl(u8, u8, u8),
-    #[error("it is signed with {0}, ours with {1}; set auth_type={0} here, or {1} there")]
+    #[error("authentication type is {0}, expected {1}; set auth_type={0} here, or {1} on the peer")]
     AuthType(&'static str, &'static str),
-    #[error("its password is not ours; set the same auth_pass on both sides")]
+    #[error("password does not match; set the same auth_pass on both sides")]
     Password,
-    #[error("its number {0} is not greater than the last one, {1}: it is an old one, sent again")]
+    #[error("sequence number {0} is not greater than the last one, {1}: the advert was replayed")]
     Replayed(u32, u32),
-    #[error("it has the addresses {theirs}, ours are {ours}; list the same ones on both sides")]
+    #[error("addresses are {theirs}, expected {ours}; list the same ones on both sides")]
     Addresses { theirs: String, ours: String },
-    #[error("its interval is {0} s, ours is {1} s; set advert_int={0} here, or {1} there")]
+    #[error("interval is {0} s, expected {1} s; set advert_int={0} here, or {1} on the peer")]
     Interval(u32, u32),
-    #[error("it is none of the peers; add it to the parameter peers")]
+    #[error("sender is not a configured peer; add it to the parameter peers")]
     Stranger,
 }
 
@@ -126,7 +126,7 @@ impl Ear {
         }
         let theirs = match (advert.auth, &datagram.seal) {
             (Auth::Ah, None) | (Auth::None | Auth::Pass(_), Some(_)) => {
-                return Err(Why::AuthType("a broken mixture", name(expected.auth)));
+                return Err(Why::AuthType("an invalid combination", name(expected.auth)));
             }
             (auth, _) => auth,
         };
@@ -259,7 +259,7 @@ mod tests {
         let (right, ours) = (advert(), expected());
         let say = |advert: &Advert, expected: &Expected, ttl| {
             hear(&mut Ear::default(), advert, expected, ttl, 1)
-                .replace("dropped an advert of 192.0.2.7: ", "")
+                .replace("dropped an advert from 192.0.2.7: ", "")
         };
         assert_eq!(say(&right, &ours, 255), "heard 100");
         let with = |change: &dyn Fn(&mut Advert)| {
@@ -270,27 +270,27 @@ mod tests {
         assert_eq!(with(&|a| a.vrid = 7), "not for us");
         assert_eq!(
             with(&|a| a.version = Version::V3),
-            "it has version 3, ours is 2; set version=3 here, or version 2 there"
+            "version is 3, expected 2; set version=3 here, or version 2 on the peer"
         );
         assert_eq!(
             with(&|a| a.auth = Auth::None),
-            "it is signed with none, ours with pass; set auth_type=none here, or pass there"
+            "authentication type is none, expected pass; set auth_type=none here, or pass on the peer"
         );
         assert_eq!(
             with(&|a| a.auth = Auth::pass("12345")),
-            "its password is not ours; set the same auth_pass on both sides"
+            "password does not match; set the same auth_pass on both sides"
         );
         assert_eq!(
             with(&|a| a.addresses.truncate(1)),
-            "it has the addresses 192.0.2.101, ours are 192.0.2.100, 192.0.2.101; list the same ones on both sides"
+            "addresses are 192.0.2.101, expected 192.0.2.100, 192.0.2.101; list the same ones on both sides"
         );
         assert_eq!(
             with(&|a| a.interval_ms = 2000),
-            "its interval is 2 s, ours is 1 s; set advert_int=2 here, or 1 there"
+            "interval is 2 s, expected 1 s; set advert_int=2 here, or 1 on the peer"
         );
         assert_eq!(
             say(&right, &ours, 64),
-            "its time to live is 64, not within 255 to 255: a router is in between"
+            "TTL is 64, expected 255 to 255: the advert crossed a router"
         );
         let strict = Expected {
             peers: vec!["192.0.2.8".parse().unwrap()],
@@ -298,7 +298,7 @@ mod tests {
         };
         assert_eq!(
             say(&right, &strict, 255),
-            "it is none of the peers; add it to the parameter peers"
+            "sender is not a configured peer; add it to the parameter peers"
         );
     }
 
@@ -327,7 +327,7 @@ mod tests {
         let mut signed = advert();
         signed.auth = Auth::Ah;
         assert_eq!(hear(&mut ear, &signed, &ours, 255, 5), "heard 100");
-        assert!(hear(&mut ear, &signed, &ours, 255, 5).contains("sent again"));
+        assert!(hear(&mut ear, &signed, &ours, 255, 5).contains("was replayed"));
         assert_eq!(hear(&mut ear, &signed, &ours, 255, 6), "heard 100");
         let stranger = Expected {
             ah_password: Some("4321".to_owned()),

@@ -146,13 +146,14 @@ impl State {
     pub fn text(&self, priority: u8) -> String {
         match self {
             Self::Fault(why) => format!("fault: {why}"),
-            Self::Backup(None) => format!("backup, no master was heard yet (priority {priority})"),
+            Self::Backup(None) => format!("backup, no master seen yet (priority {priority})"),
             Self::Backup(Some(other)) => format!(
                 "backup of {} (priority {}, ours {priority})",
                 other.from, other.priority
             ),
             Self::Contested(mac) => format!(
-                "contested: no adverts of a master are of use, but {} has the address; compare both sides, and look at the switch",
+                "contested: no valid adverts from a master, but {} has the address; compare both \
+                 configurations and check the switch",
                 mac_text(mac)
             ),
             Self::Master => format!("master (priority {priority})"),
@@ -201,7 +202,7 @@ impl Machine {
         Self {
             master_interval_us: settings.interval_us,
             settings,
-            state: State::Fault("the interface was not looked at yet".to_owned()),
+            state: State::Fault("the interface has not been checked yet".to_owned()),
             patience: Patience::default(),
             next_advert_us: 0,
             lower_us: None,

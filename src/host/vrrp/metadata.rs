@@ -5,7 +5,12 @@ use crate::ocf::{About, Parameter, parameter};
 pub(super) const ABOUT: About = About {
     name: "vrrp",
     short: "Virtual addresses shared with keepalived or routers (VRRP)",
-    long: "Takes part in the election of a VRRP virtual router, for a cluster that shares addresses with keepalived or routers which are no members of it. The cluster as a whole is one speaker. That an address is never active twice is promised among members only: VRRP has no proof that an outsider is dead, and IPaddr2 keeps the promise whole where there are no outsiders. The node attribute vrrp-NAME says master, backup, contested or fault.",
+    long: "Takes part in the election of a VRRP virtual router, so that a cluster can share \
+         addresses with external keepalived hosts or routers. The whole cluster acts as one VRRP \
+         speaker. The guarantee that an address is never active twice holds only among cluster \
+         members, because VRRP cannot prove that an external peer is dead; without external \
+         peers, use IPaddr2 for the full guarantee. The node attribute vrrp-NAME is master, \
+         backup, contested or fault.",
     parameters: PARAMETERS,
     actions: ACTIONS,
     own: &["speak"],
@@ -19,20 +24,20 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Network interface",
-        "The interface on which the other speakers are; the addresses are set there, too.",
+        "The interface that connects to the other speakers and carries the addresses.",
     ).required(),
     parameter(
         "vrid",
         "integer",
         None,
-        "Number of the virtual router",
+        "Virtual router ID",
         "From 1 to 255; keepalived calls it virtual_router_id.",
     ).required(),
     parameter(
         "version",
         "integer",
         Some("2"),
-        "Version of VRRP",
+        "VRRP version",
         "2 or 3, the same on all speakers. With IPv6 it is 3 if not given.",
     ),
     parameter(
@@ -40,7 +45,8 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Source address",
-        "Where adverts come from; the first address of the interface if not given, with IPv6 the link-local one.",
+        "Source address of adverts. Defaults to the first address of the interface, or its \
+         link-local address with IPv6.",
     ),
     parameter(
         "group",
@@ -54,35 +60,38 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Unicast peers",
-        "Addresses of the other speakers, with commas between them. Without them adverts go to the group.",
+        "Comma-separated addresses of the other speakers. If unset, adverts go to the multicast \
+         group.",
     ),
     parameter(
         "ttl",
         "integer",
         Some("255"),
         "Time to live of adverts",
-        "64 if not given for peers with IPv6, as keepalived has it.",
+        "Defaults to 64 for IPv6 unicast peers, as in keepalived.",
     ),
     parameter(
         "min_ttl",
         "integer",
         Some("255"),
-        "Least time to live that is accepted",
-        "With peers it is 0 if not given.",
+        "Minimum accepted TTL",
+        "Defaults to 0 with unicast peers.",
     ),
     parameter(
         "max_ttl",
         "integer",
         Some("255"),
-        "Greatest time to live that is accepted",
-        "Adverts with more are dropped.",
+        "Maximum accepted TTL",
+        "Adverts with a higher TTL are dropped.",
     ),
     parameter(
         "vmac",
         "boolean",
         Some("false"),
         "Virtual MAC",
-        "Addresses have the MAC of the virtual router, on an interface vrrp.VRID of their own, so that clients need not learn anything when the master changes. Sets arp_ignore, arp_filter and arp_announce of the real interface.",
+        "Puts the addresses on a separate interface vrrp.VRID with the virtual router's MAC, so \
+         that clients need not update their caches when the master changes. Sets arp_ignore, \
+         arp_filter and arp_announce on the real interface.",
     ),
     parameter(
         "addresses",
@@ -95,15 +104,16 @@ const PARAMETERS: &[Parameter] = &[
         "excluded",
         "string",
         None,
-        "Addresses that are not in adverts",
-        "Set and removed with the others; of either IP version.",
+        "Addresses excluded from adverts",
+        "Added and removed with the other addresses; may be of either IP version.",
     ).reloadable(),
     parameter(
         "priority",
         "integer",
         Some("100"),
         "Priority",
-        "From 1 to 255; the greatest becomes master. 255 means that the addresses are always ours, and nobody is waited for.",
+        "From 1 to 255; the highest priority becomes master. 255 marks the address owner, which \
+         becomes master without waiting.",
     ).reloadable(),
     parameter(
         "advert_int",
@@ -116,71 +126,79 @@ const PARAMETERS: &[Parameter] = &[
         "missed",
         "integer",
         Some("3"),
-        "Adverts that are missing before a master counts as silent",
+        "Missed adverts before the master is considered down",
         "The same on all speakers; keepalived calls it down_timer_adverts.",
     ).reloadable(),
     parameter(
         "preempt",
         "boolean",
         Some("true"),
-        "Take over from a lower priority",
+        "Preempt a lower-priority master",
         "When false, a master with a lower priority is left alone.",
     ).reloadable(),
     parameter(
         "preempt_delay",
         "integer",
         Some("0"),
-        "Seconds for which a lower priority is obeyed first",
-        "Counted from its first advert. A master that falls silent is not waited for.",
+        "Seconds to wait before preempting",
+        "Counted from the lower-priority master's first advert. Does not apply if that master \
+         goes silent.",
     ).reloadable(),
     parameter(
         "auth_type",
         "string",
         None,
         "Authentication",
-        "none, pass or ah; pass if there is an auth_pass. Only version 2 with IPv4 has any, and none of them protects.",
+        "none, pass or ah; defaults to pass if auth_pass is set. Only available with version 2 \
+         and IPv4, and no type provides real security.",
     ).reloadable(),
     parameter(
         "auth_pass",
         "string",
         None,
         "Password",
-        "With pass only the first 8 characters count.",
+        "With pass, only the first 8 characters are used.",
     ).reloadable(),
     parameter(
         "together",
         "string",
         None,
-        "Speakers that change with this one",
-        "Other resources of this agent on the same node, as 'gw-in gw-out': all are master, or none is, and a fault of one is a fault of all. Each of them names the others, and a group keeps them on one node. keepalived calls it vrrp_sync_group.",
+        "Sync group members",
+        "Other resources of this agent on the same node, such as 'gw-in gw-out'. Either all are \
+         master or none is, and a fault of one is a fault of all. Each must list the others, and \
+         a resource group keeps them on one node. keepalived calls it vrrp_sync_group.",
     ).reloadable(),
     parameter(
         "accept",
         "boolean",
         Some("true"),
-        "Take packets for the addresses themselves",
-        "When false, the addresses can be routed through and not be talked to, unless the priority is 255: nftables drops packets from and to them. keepalived calls it no_accept.",
+        "Accept packets sent to the addresses",
+        "If false, and the priority is not 255, nftables drops packets from and to the addresses; \
+         traffic can still be routed through them. keepalived calls it no_accept.",
     ).reloadable(),
     parameter(
         "startup_delay",
         "integer",
         Some("0"),
         "Seconds for which a new speaker only listens",
-        "For interfaces that pass no packets at first, as some bonds. It counts wherever the speaker is started, also after the loss of a node. keepalived calls it vrrp_startup_delay.",
+        "For interfaces that pass no packets at first, such as some bonds. Applies to every start \
+         of the speaker, including after a node failure. keepalived calls it vrrp_startup_delay.",
     ).reloadable(),
     parameter(
         "checksum",
         "string",
         Some("auto"),
-        "Form of checksums with version 3 and IPv4",
-        "auto speaks as the other speaker does; pseudo is keepalived's, plain that of RFC 9568 and most routers, group that of keepalived up to 1.3.6.",
+        "Checksum variant for version 3 with IPv4",
+        "auto follows the other speaker; pseudo matches keepalived; plain matches RFC 9568 and \
+         most routers; group matches keepalived up to 1.3.6.",
     ).reloadable(),
     parameter(
         "ask",
         "boolean",
         Some("true"),
-        "Ask the network before addresses are taken",
-        "When a master is silent, and somebody still answers for its addresses, they are not taken: its adverts are lost, and there would be two masters.",
+        "Probe for the addresses before taking them",
+        "Do not take over from a silent master while a host still answers for its addresses. In \
+         that case only its adverts are being lost, and taking over would create two masters.",
     ).reloadable(),
     parameter(
         "skip_check_adv_addr",
@@ -194,14 +212,14 @@ const PARAMETERS: &[Parameter] = &[
         "boolean",
         Some("false"),
         "Do not answer lower priorities with an advert",
-        "Addresses are announced again nevertheless.",
+        "The addresses are still announced again.",
     ).reloadable(),
     parameter(
         "higher_prio_send_advert",
         "boolean",
         Some("false"),
-        "One last advert before a greater priority takes over",
-        "It makes the other announce the addresses once more.",
+        "Send a last advert before yielding to a higher priority",
+        "This makes the new master announce the addresses again.",
     ).reloadable(),
     parameter(
         "arp_count",
@@ -228,70 +246,75 @@ const PARAMETERS: &[Parameter] = &[
         "arp_refresh",
         "integer",
         Some("0"),
-        "Seconds between refreshing announcements",
-        "Announce for as long as we are master. 0 = no.",
+        "Seconds between periodic announcements",
+        "Keep announcing while this speaker is master. 0 = disabled.",
     ).reloadable(),
     parameter(
         "notify_master",
         "string",
         None,
-        "Program for a new master",
-        "Called with its words on the node where the speaker becomes master. Programs are called one after the other, in the order of events; quotes keep blanks, and no shell reads it.",
+        "Script to run on becoming master",
+        "Command line run on the node where the speaker becomes master. Scripts run one at a \
+         time, in event order. Quotes preserve spaces; no shell is involved.",
     ).reloadable(),
     parameter(
         "notify_backup",
         "string",
         None,
-        "Program for a backup",
-        "Called where the speaker becomes a backup, and where it was master and ends, as it goes on elsewhere.",
+        "Script to run on becoming backup",
+        "Run when the speaker becomes backup, and when a master stops because it moves to another \
+         node.",
     ).reloadable(),
     parameter(
         "notify_fault",
         "string",
         None,
-        "Program for a fault",
-        "Called where the speaker can't take part.",
+        "Script to run on a fault",
+        "Run when the speaker cannot take part in the election.",
     ).reloadable(),
     parameter(
         "notify_stop",
         "string",
         None,
-        "Program for the end",
-        "Called where the speaker ends since its node leaves the cluster; notify_backup if not given.",
+        "Script to run on stop",
+        "Run when the speaker stops because its node leaves the cluster. Defaults to \
+         notify_backup.",
     ).reloadable(),
     parameter(
         "notify_master_rx_lower_pri",
         "string",
         None,
-        "Program for a master that hears a lower priority",
-        "There were two masters for a moment, and this one stays.",
+        "Script to run when a master receives a lower-priority advert",
+        "There were briefly two masters, and this one remains master.",
     ).reloadable(),
     parameter(
         "notify",
         "string",
         None,
-        "Program for all changes",
-        "Called after the one for that change, with four more words: INSTANCE or GROUP, the name, MASTER, BACKUP, FAULT or STOP, and the priority.",
+        "Script to run on every state change",
+        "Run after the state-specific script, with four extra arguments: INSTANCE or GROUP; the \
+         name; MASTER, BACKUP, FAULT or STOP; and the priority.",
     ).reloadable(),
     parameter(
         "notify_fifo",
         "string",
         None,
-        "Named pipe for all changes",
-        "It gets these four words as a line, and is made if it is missing. Nobody is waited for.",
+        "FIFO notified of every state change",
+        "Receives the four arguments of notify as a line, and is created if missing. Writes never \
+         block.",
     ).reloadable(),
     parameter(
         "notify_user",
         "string",
         None,
-        "User of the programs",
+        "User for notify scripts",
         "USER or USER:GROUP; root if not given.",
     ).reloadable(),
     parameter(
         "notify_as",
         "string",
         None,
-        "Name that the programs read",
+        "Name passed to notify scripts",
         "For example 'INSTANCE VI_1' or 'GROUP G1'; INSTANCE and the resource's name if not given.",
     ).reloadable(),
 ];

@@ -70,7 +70,8 @@ impl Notify {
                 _ => Err((
                     name,
                     format!(
-                        "'{said}' is not a program with its whole path; close each quote, and begin with /"
+                        "'{said}' is not a valid command line; use an absolute path and close all \
+                         quotes"
                     ),
                 )),
             }
@@ -83,7 +84,8 @@ impl Notify {
                 }
                 _ => {
                     let why = format!(
-                        "'{said}' is not INSTANCE or GROUP and a name; write INSTANCE VI_1"
+                        "'{said}' is not INSTANCE or GROUP followed by a name; use, for example, \
+                         INSTANCE VI_1"
                     );
                     return Err(("notify_as", why));
                 }
@@ -91,7 +93,7 @@ impl Notify {
         };
         let fifo = text("notify_fifo");
         if let Some(fifo) = fifo.filter(|fifo| !fifo.starts_with('/')) {
-            let why = format!("'{fifo}' is not a whole path; begin with /");
+            let why = format!("'{fifo}' is not an absolute path");
             return Err(("notify_fifo", why));
         }
         Ok(Self {
@@ -258,13 +260,16 @@ async fn tell(env: &Env, call: Call, log: fn(&Env, &str)) {
         let (kind, name, priority) = notify.named(resource, priority);
         let line = format!("{kind} \"{name}\" {word} {priority}");
         if let Err(error) = write_line(Path::new(fifo), &line) {
-            log(env, &format!("{fifo}: a line is lost: {error}"));
+            log(
+                env,
+                &format!("{fifo}: failed to write notification: {error}"),
+            );
         }
     }
 }
 
 async fn call_program(words: &[String], user: Option<&str>) -> Result<(), String> {
-    let (program, arguments) = words.split_first().ok_or("there is no program")?;
+    let (program, arguments) = words.split_first().ok_or("empty command line")?;
     let mut spec = Spec::new(program)
         .env("PATH", PATH)
         .env("LANG", "C")
@@ -286,7 +291,7 @@ async fn call_program(words: &[String], user: Option<&str>) -> Result<(), String
         )),
         How::Signaled(signal) => Err(signal_text(signal)),
         How::TimedOut | How::Stopped => Err(format!("killed after {} s", LIMIT.as_secs())),
-        How::CannotExec(_, error) => Err(format!("can't be run: {error}")),
+        How::CannotExec(_, error) => Err(format!("failed to execute: {error}")),
     }
 }
 

@@ -134,13 +134,13 @@ pub struct Seal<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
     /// Shorter than a header or than its declared length.
-    #[error("it has {0} bytes, which is too short")]
+    #[error("packet is too short ({0} bytes)")]
     Short(usize),
     /// Unsupported version or message type.
-    #[error("it is of version {0} and type {1}; versions 2 and 3 and type 1 are known")]
+    #[error("unsupported version {0} or type {1}; expected version 2 or 3 and type 1")]
     Unknown(u8, u8),
     /// The checksum matches no variant.
-    #[error("its checksum is wrong")]
+    #[error("invalid checksum")]
     Checksum,
 }
 

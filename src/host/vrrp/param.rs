@@ -105,7 +105,8 @@ pub(super) fn read(env: &Env) -> Result<Param, Refusal> {
         return Err(config(
             parameter,
             format!(
-                "{ip} is of another IP version than the rest; a virtual router has one, and takes addresses of the other as excluded"
+                "{ip} has a different IP version from the other addresses; a virtual router has \
+                 only one, so list addresses of the other version in excluded"
             ),
         ));
     }
@@ -159,7 +160,7 @@ pub(super) fn read(env: &Env) -> Result<Param, Refusal> {
             Some(other) => {
                 return Err(config(
                     "checksum",
-                    format!("'{other}' is none of auto, pseudo, plain, group"),
+                    format!("'{other}' is not one of auto, pseudo, plain, group"),
                 ));
             }
         },
@@ -256,7 +257,10 @@ fn together(given: &Given<'_>) -> Result<Vec<String>, Refusal> {
     match others.iter().find(|name| name.contains(['/', '='])) {
         Some(name) => Err(config(
             "together",
-            format!("'{name}' is no name of a resource; name other speakers, for example gw-in"),
+            format!(
+                "'{name}' is not a valid resource name; list other VRRP resources, for example \
+                 gw-in"
+            ),
         )),
         None => Ok(others),
     }
@@ -274,7 +278,8 @@ fn auth(given: &Given<'_>, is_possible: bool) -> Result<(Auth, Option<String>), 
     if !is_possible {
         return Err(config(
             "auth_type",
-            "only version 2 with IPv4 knows passwords; remove auth_type and auth_pass, as others ignore them",
+            "authentication requires version 2 with IPv4; remove auth_type and auth_pass, which \
+             peers ignore anyway",
         ));
     }
     let Some(password) = password else {
@@ -288,7 +293,7 @@ fn auth(given: &Given<'_>, is_possible: bool) -> Result<(Auth, Option<String>), 
         "ah" => Ok((Auth::Ah, Some(password.to_owned()))),
         other => Err(config(
             "auth_type",
-            format!("'{other}' is none of none, pass, ah"),
+            format!("'{other}' is not one of none, pass, ah"),
         )),
     }
 }
@@ -310,7 +315,8 @@ fn interval_ms(given: &Given<'_>, version: Version) -> Result<u32, Refusal> {
         return Err(config(
             "advert_int",
             format!(
-                "{seconds} s is not within {least} and {greatest} s, which version {} can say",
+                "{seconds} s is outside the range of {least} to {greatest} s that version {} \
+                 supports",
                 version.number()
             ),
         ));
@@ -366,7 +372,8 @@ fn address(parameter: &str, text: &str) -> Result<Address, Refusal> {
                 return Err(config(
                     parameter,
                     format!(
-                        "'{word}' in '{text}' is not understood; after the address there may be `dev NAME` and `label NAME`, and a comma before the next one"
+                        "unexpected '{word}' in '{text}'; an address may be followed by `dev \
+                         NAME` and `label NAME`, and addresses are separated by commas"
                     ),
                 ));
             }
@@ -471,11 +478,11 @@ mod tests {
             ),
             (
                 "interface=a; vrid=1; addresses=1.2.3.4 5.6.7.8",
-                "addresses: '5.6.7.8' in '1.2.3.4 5.6.7.8' is not understood; after the address there may be `dev NAME` and `label NAME`, and a comma before the next one",
+                "addresses: unexpected '5.6.7.8' in '1.2.3.4 5.6.7.8'; an address may be followed by `dev NAME` and `label NAME`, and addresses are separated by commas",
             ),
             (
                 "interface=a; vrid=1; version=3; auth_pass=x",
-                "auth_type: only version 2 with IPv4 knows passwords; remove auth_type and auth_pass, as others ignore them",
+                "auth_type: authentication requires version 2 with IPv4; remove auth_type and auth_pass, which peers ignore anyway",
             ),
             (
                 "interface=a; vrid=1; auth_type=ah",
@@ -483,7 +490,7 @@ mod tests {
             ),
             (
                 "interface=a; vrid=1; version=3; advert_int=41",
-                "advert_int: 41 s is not within 0.01 and 40.95 s, which version 3 can say",
+                "advert_int: 41 s is outside the range of 0.01 to 40.95 s that version 3 supports",
             ),
         ] {
             let refusal = read(&env(text)).unwrap_err();

@@ -54,7 +54,7 @@ pub(super) async fn run(env: &Env, param: Param) -> io::Result<()> {
     let caller = Caller::start(env, log)?;
     // Raise the priority only now, so that the helper threads and their tools do not inherit it.
     if let Err(error) = crate::process::favour_this_thread() {
-        log(env, &format!("runs without realtime priority: {error}"));
+        log(env, &format!("running without realtime priority: {error}"));
     }
     stay_in_memory(env);
     let groups = [MulticastGroup::Link];
@@ -382,7 +382,8 @@ impl Speaker {
             };
             if let Some(here) = seen.addresses.iter().find(|here| is_new(here.ip)) {
                 let reason = format!(
-                    "address {} is already on interface {}; remove it there, as the speaker sets it itself",
+                    "address {} is already on interface {}; remove it, because the VRRP speaker \
+                     adds it itself",
                     here.ip,
                     seen.link(here.link).name
                 );
@@ -502,7 +503,8 @@ impl Speaker {
                 "link-local IPv6"
             };
             return Err(format!(
-                "interface {name} has no {kind} address that adverts can come from; add one, or set source"
+                "interface {name} has no {kind} address to send adverts from; add one, or set \
+                 source"
             ));
         };
         let (vrid, is_v4) = (self.param.vrid, self.param.is_v4);
@@ -512,7 +514,7 @@ impl Speaker {
             own
         } else {
             vmac::make(self.holder.handle(), &seen, link, vrid, is_v4).await?;
-            return Err("the interface of the virtual MAC comes up".to_owned());
+            return Err("waiting for the virtual MAC interface to come up".to_owned());
         };
         let homes = hold::homes(self.param.all(), home.index, &seen)?;
         let wire = Wire::open(&self.param, link, home, from)
@@ -520,7 +522,7 @@ impl Speaker {
         let probe = Probe::open(link);
         if let Err(error) = &probe {
             self.log(&format!(
-                "nobody is asked before addresses are taken: {error}"
+                "addresses will be taken over without probing: {error}"
             ));
         }
         self.place = Some(Place {
@@ -697,7 +699,10 @@ impl Speaker {
 
     async fn take(&mut self) -> Result<(), String> {
         self.renew_us = Some(boot_us() + hold::RENEW_US);
-        let place = self.place.as_ref().ok_or("the interface is gone")?;
+        let place = self
+            .place
+            .as_ref()
+            .ok_or("the interface no longer exists")?;
         for (link, address) in &place.homes {
             self.holder.hold(*link, address).await?;
         }
@@ -762,7 +767,10 @@ impl Speaker {
 fn stay_in_memory(env: &Env) {
     use rustix::mm::{MlockAllFlags, mlockall};
     if let Err(error) = mlockall(MlockAllFlags::CURRENT | MlockAllFlags::ONFAULT) {
-        log(env, &format!("may have to wait for a disk: {error}"));
+        log(
+            env,
+            &format!("failed to lock memory, so paging may cause delays: {error}"),
+        );
     }
 }
 

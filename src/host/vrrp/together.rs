@@ -73,7 +73,7 @@ impl Together {
         self.known.iter().find_map(|(name, stand)| {
             let why = stand.as_ref()?.fault.as_ref()?;
             Some(format!(
-                "{name}, which changes together with this, has a fault: {why}"
+                "{name}, a member of the same sync group, has a fault: {why}"
             ))
         })
     }
@@ -94,12 +94,14 @@ impl Together {
     pub(super) fn waits_for(&self, now_us: u64) -> Option<String> {
         self.known.iter().find_map(|(name, stand)| match stand {
             None if now_us < self.moving_until_us => None,
-            None => Some(format!("waits for {name}, whose speaker does not run here")),
+            None => Some(format!(
+                "waiting for {name}, whose speaker is not running on this node"
+            )),
             Some(stand) if stand.fault.is_some() => {
-                Some(format!("waits for {name}, which has a fault"))
+                Some(format!("waiting for {name}, which has a fault"))
             }
             Some(stand) if now_us < stand.obeys_until_us => {
-                Some(format!("waits for {name}, which is no master"))
+                Some(format!("waiting for {name}, which is not master"))
             }
             Some(_) => None,
         })

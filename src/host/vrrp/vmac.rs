@@ -60,9 +60,13 @@ pub(super) async fn make(
         there.is_some_and(|link| link.below != Some(base.index))
     };
     let name = names.find(|name| !is_taken(name)).ok_or_else(|| {
-        format!("interfaces vrrp.{vrid} are there, and not on {}; use another vrid, or remove them with `ip link delete`", base.name)
+        format!(
+            "interfaces named vrrp.{vrid} already exist, but not on {}; use another vrid, or \
+             remove them with `ip link delete`",
+            base.name
+        )
     })?;
-    let failed = |e: rtnetlink::Error| format!("failed to make interface {name}: {e}");
+    let failed = |e: rtnetlink::Error| format!("failed to create interface {name}: {e}");
     let mac = vec![0, 0, 0x5e, 0, if is_v4 { 1 } else { 2 }, vrid];
     let link = LinkMacVlan::new(&name, base.index, MacVlanMode::Private).address(mac);
     // If a killed speaker left the interface half configured, finish its setup.

@@ -18,7 +18,7 @@ static WAITS: Mutex<BTreeMap<String, JoinHandle<io::Result<String>>>> = Mutex::n
 
 async fn read(path: &str) -> Result<String, Trouble> {
     let waits = || WAITS.lock().unwrap_or_else(PoisonError::into_inner);
-    let late = || format!("{path:?} can't be read within {} s", LIMIT.as_secs());
+    let late = || format!("reading {path:?} timed out after {} s", LIMIT.as_secs());
     if waits().get(path).is_some_and(|last| !last.is_finished()) {
         return Err(late());
     }
@@ -37,10 +37,12 @@ async fn read(path: &str) -> Result<String, Trouble> {
 pub(super) async fn ask(number: &Number) -> Result<i64, Trouble> {
     let text = read(&number.path).await?;
     let word = text.split_whitespace().next().unwrap_or_default();
-    let found: i32 = word.parse().map_err(|_| format!("'{word}' is no number"))?;
+    let found: i32 = word
+        .parse()
+        .map_err(|_| format!("'{word}' is not a number"))?;
     match number.factor {
         Some(factor) => Ok(i64::from(found).saturating_mul(factor)),
         None if found == 0 => Ok(0),
-        None => Err(format!("it says {found}")),
+        None => Err(format!("file contains {found}")),
     }
 }

@@ -30,7 +30,7 @@ pub(super) async fn ask(target: &Target, pages: &Pages, part: Part) -> Result<()
     for url in urls {
         let limit = Duration::from_millis(target.timeout_ms) * PATIENCE;
         let done = tokio::time::timeout(limit, page(target, pages, url)).await;
-        done.unwrap_or_else(|_| Err("it does not end".into()))
+        done.unwrap_or_else(|_| Err("response did not complete in time".into()))
             .map_err(|trouble| format!("{}: {trouble}", url.path))?;
     }
     Ok(())
@@ -43,7 +43,7 @@ async fn page(target: &Target, pages: &Pages, url: &Url) -> Result<(), Trouble> 
     };
     let name = match &url.host {
         Some(host) if spoken.sni => ServerName::try_from(host.clone())
-            .map_err(|_| format!("'{host}' is no name for TLS"))?,
+            .map_err(|_| format!("'{host}' is not a valid TLS server name"))?,
         // An IP address is never sent as SNI.
         _ => ServerName::from(target.address.ip()),
     };
@@ -134,7 +134,7 @@ async fn judge(
         let Some(frame) = frame else { break };
         body.extend_from_slice(frame.data_ref().map_or(&[][..], |data| data));
         if body.len() > LONGEST {
-            return Err(format!("the page is longer than {} MB", LONGEST >> 20));
+            return Err(format!("response body exceeds {} MB", LONGEST >> 20));
         }
     }
     if let Some(digest) = url.digest {
@@ -153,7 +153,7 @@ async fn judge(
         .is_some_and(|found| pattern.to.is_none_or(|to| found.start() <= to));
     match (found, pattern.absent) {
         (true, false) | (false, true) => Ok(()),
-        (false, false) => Err(format!("'{}' is not in the page", pattern.text)),
-        (true, true) => Err(format!("'{}' is in the page", pattern.text)),
+        (false, false) => Err(format!("'{}' not found in the response", pattern.text)),
+        (true, true) => Err(format!("'{}' found in the response", pattern.text)),
     }
 }

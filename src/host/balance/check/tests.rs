@@ -80,15 +80,15 @@ async fn pages() {
         ("regex \"is w\"".to_owned(), Answer::Good(0)),
         (
             "regex \"is w\"; regex_no_match".to_owned(),
-            bad("/: 'is w' is in the page"),
+            bad("/: 'is w' found in the response"),
         ),
         (
             "regex \"^all\"; regex_min_offset 1".to_owned(),
-            bad("/: '^all' is not in the page"),
+            bad("/: '^all' not found in the response"),
         ),
         (
             "regex \"well\"; regex_max_offset 3".to_owned(),
-            bad("/: 'well' is not in the page"),
+            bad("/: 'well' not found in the response"),
         ),
     ] {
         for version in ["1.0", "1.0C", "1.1"] {
@@ -167,7 +167,7 @@ async fn udp_check_validates_reply() {
     let echo = datagrams(<[u8]>::to_vec).await;
     assert_eq!(
         asked(echo, "UDP_CHECK { payload 01ff; require_reply 0 1 xf }").await,
-        bad("another answer than expected, 2 bytes")
+        bad("unexpected reply, 2 bytes")
     );
     assert_eq!(
         asked(echo, "UDP_CHECK { payload 01ff; require_reply 01xf }").await,
@@ -243,7 +243,7 @@ async fn script_and_file_checks_report_result_and_weight() {
     assert_eq!(asked(here, &words).await, Answer::Good(-2));
     assert_eq!(
         asked(here, &words.replace("; dynamic", "")).await,
-        bad("it says -1")
+        bad("file contains -1")
     );
 }
 

@@ -29,9 +29,12 @@ pub(super) async fn config(tls: &Tls) -> Result<Arc<ClientConfig>, Trouble> {
     let chain = read(certificate).await?;
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&chain).collect();
     let chain = chain.ok().filter(|chain| !chain.is_empty());
-    let chain = chain.ok_or_else(|| format!("{certificate} has no certificate in PEM form"))?;
+    let chain = chain.ok_or_else(|| format!("{certificate} contains no PEM certificate"))?;
     let secret = PrivateKeyDer::from_pem_slice(&read(key).await?).map_err(|_| {
-        format!("{key} has no key that can be read without a password; write one: openssl pkey -in {key} -out NEW")
+        format!(
+            "{key} contains no unencrypted private key; create one with: openssl pkey -in {key} \
+             -out NEW"
+        )
     })?;
     let config = builder().with_client_auth_cert(chain, secret);
     let config = config.map_err(|error| format!("{certificate} and {key}: {error}"))?;
@@ -51,7 +54,7 @@ fn builder() -> ConfigBuilder<ClientConfig, WantsClientCert> {
     let verifier = Arc::new(Anybody(Arc::clone(&provider)));
     ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .expect("ring speaks TLS 1.2 and 1.3")
+        .expect("ring supports TLS 1.2 and 1.3")
         .dangerous()
         .with_custom_certificate_verifier(verifier)
 }

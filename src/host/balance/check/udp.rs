@@ -25,7 +25,7 @@ pub(super) async fn ask(target: &Target, datagram: &Datagram) -> Result<(), Trou
     let length = within(target, "answer", socket.recv(&mut buffer)).await?;
     match fits(reply, &buffer[..length]) {
         true => Ok(()),
-        false => Err(format!("another answer than expected, {length} bytes")),
+        false => Err(format!("unexpected reply, {length} bytes")),
     }
 }
 

@@ -95,8 +95,8 @@ pub(super) fn read(
             if name.contains(|c: char| c.is_whitespace() || c.is_control()) {
                 return Err(wrong(
                     item,
-                    "helo_name can't have blanks",
-                    "write the name of a host",
+                    "helo_name must not contain whitespace",
+                    "use a host name",
                 ));
             }
             Probe::Smtp(target()?, name)
@@ -108,7 +108,7 @@ pub(super) fn read(
         "BFD_CHECK" => {
             return Err(wrong(
                 item,
-                "BFD is not spoken here",
+                "BFD is not supported",
                 "use PING_CHECK with a short delay_loop, or TCP_CHECK",
             ));
         }
@@ -198,7 +198,7 @@ impl Common {
         {
             return Err(wrong(
                 item,
-                "bindto is of another IP version than the server",
+                "bindto and the server have different IP versions",
                 "use an address of the same version",
             ));
         }
@@ -262,8 +262,8 @@ fn pages(item: &Item, own: &[&Item], tls: bool, common: &Common) -> Read<Pages> 
                     other => {
                         return Err(wrong(
                             line,
-                            format!("'{other}' is not spoken"),
-                            "write 1.0, 1.0C or 1.1",
+                            format!("HTTP version '{other}' is not supported"),
+                            "use 1.0, 1.0C or 1.1",
                         ));
                     }
                 }
@@ -281,11 +281,7 @@ fn pages(item: &Item, own: &[&Item], tls: bool, common: &Common) -> Read<Pages> 
         }
     }
     match pages.urls.is_empty() {
-        true => Err(wrong(
-            item,
-            "it has no url, so nothing would be checked",
-            "add url { path / }",
-        )),
+        true => Err(wrong(item, "no url to check", "add url { path / }")),
         false => Ok(pages),
     }
 }
@@ -321,8 +317,8 @@ fn url(item: &Item, common: &Common) -> Read<Url> {
     {
         return Err(wrong(
             item,
-            format!("virtualhost '{host}' is no name of a host"),
-            "write letters, digits, dots",
+            format!("virtualhost '{host}' is not a valid host name"),
+            "use letters, digits and dots",
         ));
     }
     if let Some((line, text)) = text {
@@ -341,8 +337,8 @@ fn url(item: &Item, common: &Common) -> Read<Url> {
                 .to_owned();
             wrong(
                 line,
-                format!("'{text}' can't be used: {last}"),
-                "write it without backreferences and without looking around",
+                format!("invalid regex '{text}': {last}"),
+                "avoid backreferences and lookaround",
             )
         })?;
         url.pattern = Some(Pattern {
@@ -365,8 +361,8 @@ fn path(line: &Item) -> Read<String> {
         true => Ok(path.to_owned()),
         false => Err(wrong(
             line,
-            format!("'{path}' is not the path of a page"),
-            "begin with /, and write blanks as %20",
+            format!("'{path}' is not a valid URL path"),
+            "start with / and encode spaces as %20",
         )),
     }
 }
@@ -384,8 +380,8 @@ fn statuses(line: &Item) -> Read<Vec<(u16, u16)>> {
     all.filter(|all| !all.is_empty()).ok_or_else(|| {
         wrong(
             line,
-            format!("'{}' are no statuses", rest(line).join(" ")),
-            "write for example status_code 200-299 401",
+            format!("invalid status codes '{}'", rest(line).join(" ")),
+            "use, for example, status_code 200-299 401",
         )
     })
 }
@@ -401,8 +397,8 @@ fn digest(line: &Item) -> Read<[u8; 16]> {
         (32, Ok(bytes)) => Ok(bytes),
         _ => Err(wrong(
             line,
-            format!("'{text}' is no MD5 sum"),
-            "write what md5sum prints of the saved page, 32 digits",
+            format!("'{text}' is not an MD5 digest"),
+            "use the 32 hex digits that md5sum prints for the response body",
         )),
     }
 }
@@ -425,8 +421,8 @@ fn flags(line: &Item) -> Read<String> {
             other => {
                 return Err(wrong(
                     line,
-                    format!("'{other}' has no equivalent here"),
-                    "write the expression so that it needs none",
+                    format!("regex option '{other}' is not supported"),
+                    "rewrite the expression without it",
                 ));
             }
         }
@@ -456,8 +452,8 @@ fn question(own: &[&Item]) -> Read<Question> {
                     other => {
                         return Err(wrong(
                             line,
-                            format!("'{other}' can't be asked"),
-                            "write A, NS, CNAME, SOA, MX, TXT or AAAA",
+                            format!("query type '{other}' is not supported"),
+                            "use A, NS, CNAME, SOA, MX, TXT or AAAA",
                         ));
                     }
                 }
@@ -470,8 +466,8 @@ fn question(own: &[&Item]) -> Read<Question> {
                 if !fits || name.len() > 253 || !name.is_ascii() {
                     return Err(wrong(
                         line,
-                        format!("'{name}' is no domain name"),
-                        "write for example name example.com",
+                        format!("'{name}' is not a valid domain name"),
+                        "use, for example, name example.com",
                     ));
                 }
                 question.name = name.to_owned();
@@ -494,8 +490,8 @@ fn datagram(own: &[&Item]) -> Read<Datagram> {
                 let digits = digits.ok_or_else(|| {
                     wrong(
                         line,
-                        "x is for answers only",
-                        "write the bytes that shall be sent",
+                        "the wildcard x is only valid in require_reply",
+                        "specify the exact bytes to send",
                     )
                 })?;
                 payload = Some(digits.chunks(2).map(|two| two[0] << 4 | two[1]).collect());
@@ -543,8 +539,8 @@ fn script(item: &Item, own: &[&Item], weight: u32, common: &Common) -> Read<Scri
                     _ => {
                         return Err(wrong(
                             line,
-                            "it takes a user, and a group",
-                            "write user nobody",
+                            "expected a user and an optional group",
+                            "use, for example, user nobody",
                         ));
                     }
                 }
@@ -561,7 +557,7 @@ fn script(item: &Item, own: &[&Item], weight: u32, common: &Common) -> Read<Scri
     let Some(mut program) = program else {
         return Err(wrong(
             item,
-            "it has no program",
+            "misc_path is missing",
             "add misc_path \"/usr/local/bin/check 10.0.1.1\"",
         ));
     };
@@ -584,9 +580,10 @@ fn number(item: &Item, own: &[&Item]) -> Read<Number> {
                     return Err(wrong(
                         line,
                         format!(
-                            "'{file}' is the name of a track_file block, which a parameter can't have"
+                            "'{file}' names a track_file block, which is not supported in a \
+                             resource parameter"
                         ),
-                        "write the path of the file itself",
+                        "use the absolute path of the file",
                     ));
                 }
                 path = Some(file.to_owned());
@@ -599,14 +596,18 @@ fn number(item: &Item, own: &[&Item]) -> Read<Number> {
                     _ => {
                         return Err(wrong(
                             line,
-                            "it takes a number, and reverse",
-                            "write weight 1",
+                            "expected a number, optionally followed by reverse",
+                            "use, for example, weight 1",
                         ));
                     }
                 };
-                let number: i32 = text
-                    .parse()
-                    .map_err(|_| wrong(line, format!("'{text}' is no number"), "write weight 1"))?;
+                let number: i32 = text.parse().map_err(|_| {
+                    wrong(
+                        line,
+                        format!("'{text}' is not a number"),
+                        "use, for example, weight 1",
+                    )
+                })?;
                 factor = i64::from(number) * sign;
             }
             _ => {
@@ -625,7 +626,7 @@ fn number(item: &Item, own: &[&Item]) -> Read<Number> {
         }),
         None => Err(wrong(
             item,
-            "it has no file",
+            "track_file is missing",
             "add track_file /run/web.weight",
         )),
     }

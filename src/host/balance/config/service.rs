@@ -180,7 +180,11 @@ pub fn read(address: &str, config: &str) -> Result<Service, Broken> {
         });
     }
     if lines.protocol.is_none() {
-        service.without_effect.push("protocol is not given, which means UDP; for web servers and most others add protocol TCP".into());
+        service.without_effect.push(
+            "protocol is not set and defaults to UDP; for web servers and most other services add \
+             protocol TCP"
+                .into(),
+        );
     }
     for item in &lines.reals {
         let real = server(item, &defaults, &mut service)?;
@@ -191,8 +195,8 @@ pub fn read(address: &str, config: &str) -> Result<Service, Broken> {
         {
             return Err(wrong(
                 item,
-                format!("{} stands here twice", real.address),
-                "remove one, and give the other the weight of both",
+                format!("{} is listed twice", real.address),
+                "remove one and give the other their combined weight",
             ));
         }
         service.servers.push(real);
@@ -227,8 +231,8 @@ impl Lines<'_> {
         {
             return Err(wrong(
                 item,
-                format!("/{length} is longer than an address"),
-                format!("write a length up to {longest}"),
+                format!("prefix /{length} is longer than the address"),
+                format!("use a length up to {longest}"),
             ));
         }
         // Any persistence keyword enables persistence.
@@ -273,8 +277,8 @@ fn line<'i>(
             other => {
                 return Err(wrong(
                     item,
-                    format!("'{other}' is not known by any kernel"),
-                    "write persistence_engine sip",
+                    format!("unknown persistence engine '{other}'"),
+                    "use persistence_engine sip",
                 ));
             }
         },
@@ -294,8 +298,8 @@ fn line<'i>(
             other => {
                 return Err(wrong(
                     item,
-                    format!("'{other}' is no family"),
-                    "write inet or inet6",
+                    format!("unknown address family '{other}'"),
+                    "use inet or inet6",
                 ));
             }
         },
@@ -309,10 +313,9 @@ fn line<'i>(
 fn elsewhere(item: &Item) -> String {
     match item.words[0].as_str() {
         "smtp_alert" => {
-            "smtp_alert does nothing here: alerts of the cluster send mail (agent alert_mail)"
-                .into()
+            "smtp_alert has no effect: use cluster alerts to send mail (agent alert_mail)".into()
         }
-        _ => "snmp_name does nothing here: nothing is told by SNMP".into(),
+        _ => "snmp_name has no effect: SNMP is not supported".into(),
     }
 }
 
@@ -354,7 +357,8 @@ fn server(item: &Item, defaults: &Defaults, service: &mut Service) -> Read<Real>
                 "lthreshold {} is above uthreshold {}",
                 real.lower, real.upper
             ),
-            "make uthreshold the greater one: new connections stop there, and begin again below lthreshold",
+            "make uthreshold the larger value: new connections stop there and resume below \
+             lthreshold",
         ));
     }
     for item in checks {
@@ -376,8 +380,8 @@ fn weight(item: &Item) -> Read<u32> {
         0..=65_535 => Ok(weight),
         _ => Err(wrong(
             item,
-            format!("{weight} is too much"),
-            "write a weight up to 65535",
+            format!("{weight} is too large"),
+            "use a weight up to 65535",
         )),
     }
 }
@@ -392,7 +396,7 @@ fn same_family(item: &Item, address: &SocketAddr, service: &Service, method: Met
         _ if differs => Err(wrong(
             item,
             format!(
-                "{} is of another IP version than the virtual address",
+                "{} and the virtual address have different IP versions",
                 address.ip()
             ),
             "give it an address of the same version, or use lvs_method TUN",
@@ -420,8 +424,8 @@ fn scheduler(item: &Item) -> Read<Scheduler> {
         other => {
             return Err(wrong(
                 item,
-                format!("'{other}' is no way to choose a server"),
-                "write rr, wrr, lc, wlc, sh, dh, mh, sed, nq, lblc, lblcr, fo, ovf or twos",
+                format!("unknown scheduler '{other}'"),
+                "use rr, wrr, lc, wlc, sh, dh, mh, sed, nq, lblc, lblcr, fo, ovf or twos",
             ));
         }
     })
@@ -434,8 +438,8 @@ fn protocol(item: &Item) -> Read<Protocol> {
         "SCTP" => Ok(Protocol::Sctp),
         other => Err(wrong(
             item,
-            format!("'{other}' is not known"),
-            "write TCP, UDP or SCTP",
+            format!("unknown protocol '{other}'"),
+            "use TCP, UDP or SCTP",
         )),
     }
 }
@@ -455,8 +459,8 @@ fn granularity(item: &Item) -> Read<u8> {
         .ok_or_else(|| {
             wrong(
                 item,
-                format!("'{text}' is neither a mask nor a length"),
-                "write 255.255.255.0, or 64 with IPv6",
+                format!("'{text}' is not a netmask or prefix length"),
+                "use, for example, 255.255.255.0, or 64 for IPv6",
             )
         })
 }
@@ -499,26 +503,26 @@ fn fronts(text: &str, marks_are_v6: bool) -> Read<Vec<Front>> {
         let front = front.ok_or_else(|| {
             bad(
                 format!("'{part}' is not an address with a port"),
-                "write 192.0.2.100 80, or fwmark 7; commas between several",
+                "use, for example, 192.0.2.100 80 or fwmark 7; separate entries with commas",
             )
         })?;
         if let Front::Address(ip, _) = front
             && (ip.is_unspecified() || ip.is_multicast())
         {
             return Err(bad(
-                format!("{ip} is no address that clients can connect to"),
-                "write the virtual address",
+                format!("{ip} is not a unicast address"),
+                "specify the virtual address",
             ));
         }
         if fronts.contains(&front) {
-            return Err(bad(format!("'{part}' stands there twice"), "remove one"));
+            return Err(bad(format!("'{part}' is listed twice"), "remove one"));
         }
         fronts.push(front);
     }
     match fronts.is_empty() {
         true => Err(bad(
-            "it is missing".into(),
-            "write address=\"192.0.2.100 80\"",
+            "value is missing".into(),
+            "use, for example, address=\"192.0.2.100 80\"",
         )),
         false => Ok(fronts),
     }
@@ -536,22 +540,22 @@ fn whole(service: &Service) -> Read<()> {
     if is_open && service.persistence.is_none() {
         return bad(
             "address",
-            "all ports of an address can be spread only when a client keeps its server".into(),
+            "balancing all ports of an address requires persistence".into(),
             "add the port, or persistence_timeout",
         );
     }
     if service.servers.is_empty() && service.sorry.is_none() {
         return bad(
             "real_server",
-            "there is none".into(),
+            "none is configured".into(),
             "add real_server 10.0.1.1 80 { TCP_CHECK { } }",
         );
     }
     if service.one_packet && service.protocol != Protocol::Udp {
         return bad(
             "ops",
-            "only UDP can be spread packet by packet".into(),
-            "remove ops, or write protocol UDP",
+            "one-packet scheduling requires UDP".into(),
+            "remove ops, or use protocol UDP",
         );
     }
     let all: u64 = service
@@ -564,7 +568,7 @@ fn whole(service: &Service) -> Read<()> {
         return bad(
             "quorum",
             format!(
-                "{} less the hysteresis of {} is always reached",
+                "{} minus the hysteresis of {} is always reached",
                 service.quorum, service.hysteresis
             ),
             "make quorum at least 1, and hysteresis less than that",
@@ -576,8 +580,8 @@ fn whole(service: &Service) -> Read<()> {
     {
         return bad(
             "quorum",
-            format!("{needed} with its hysteresis is more than the weight of all servers, {all}"),
-            "make it smaller",
+            format!("{needed} (including hysteresis) exceeds the total server weight of {all}"),
+            "reduce the quorum",
         );
     }
     Ok(())

@@ -94,7 +94,7 @@ fn settings_are_inherited_regardless_of_order() {
     let kept = service.persistence.unwrap();
     assert_eq!((kept.timeout_s, kept.prefix), (360, 32));
     assert!(
-        service.without_effect[0].contains("which means UDP"),
+        service.without_effect[0].contains("defaults to UDP"),
         "{:?}",
         service.without_effect
     );
@@ -219,23 +219,23 @@ fn errors_give_keyword_line_and_hint() {
     let cases = [
         (
             "protocol TCP\nlvs_shed rr",
-            "config:2: lvs_shed: there is no such word in a virtual server; did you mean lvs_sched?",
+            "config:2: lvs_shed: unknown keyword in a virtual server; did you mean lvs_sched?",
         ),
         (
             "delay_loop soon",
-            "config:1: delay_loop: 'soon' is not a number of seconds from 0.01 to 86400; write delay_loop 2",
+            "config:1: delay_loop: 'soon' is not a number of seconds from 0.01 to 86400; use, for example, delay_loop 2",
         ),
         (
             "quorum 2 hysteresis 1",
-            "config:1: quorum: 'hysteresis' is one word too many; put a ; between two lines, and quotes around what belongs together",
+            "config:1: quorum: unexpected argument 'hysteresis'; separate statements with ; and quote values that contain spaces",
         ),
         (
             "real_server web1 80",
-            "config:1: real_server: 'web1' is not an IPv4 or IPv6 address; write the address itself: a name would have to be looked up in the middle of an outage",
+            "config:1: real_server: 'web1' is not an IPv4 or IPv6 address; use an IP address: a host name would have to be resolved during an outage",
         ),
         (
             "real_server 10.0.1.1 80 { HTTP_GET { } }",
-            "config:1: HTTP_GET: it has no url, so nothing would be checked; add url { path / }",
+            "config:1: HTTP_GET: no url to check; add url { path / }",
         ),
         (
             "real_server 10.0.1.1 { TCP_CHECK { connect_port 0 } }",
@@ -243,27 +243,27 @@ fn errors_give_keyword_line_and_hint() {
         ),
         (
             "real_server 2001:db8::1 80",
-            "config:1: real_server: 2001:db8::1 is of another IP version than the virtual address; give it an address of the same version, or use lvs_method TUN",
+            "config:1: real_server: 2001:db8::1 and the virtual address have different IP versions; give it an address of the same version, or use lvs_method TUN",
         ),
         (
             "real_server 10.0.1.1 80 { BFD_CHECK { name x } }",
-            "config:1: BFD_CHECK: BFD is not spoken here; use PING_CHECK with a short delay_loop, or TCP_CHECK",
+            "config:1: BFD_CHECK: BFD is not supported; use PING_CHECK with a short delay_loop, or TCP_CHECK",
         ),
         (
             "notify_up /x",
-            "config:1: notify_up: there is no such word in a virtual server; ",
+            "config:1: notify_up: unknown keyword in a virtual server; ",
         ),
         (
             "quorum 2; real_server 10.0.1.1 80",
-            "config:1: quorum: 2 with its hysteresis is more than the weight of all servers, 1; make it smaller",
+            "config:1: quorum: 2 (including hysteresis) exceeds the total server weight of 1; reduce the quorum",
         ),
         (
             "quorum_up tell",
-            "config:1: quorum_up: 'tell' does not begin with the path of a program; write the whole path, from / on",
+            "config:1: quorum_up: 'tell' does not start with an absolute path; specify the full path of the program",
         ),
         (
             "",
-            "config:1: real_server: there is none; add real_server 10.0.1.1 80 { TCP_CHECK { } }",
+            "config:1: real_server: none is configured; add real_server 10.0.1.1 80 { TCP_CHECK { } }",
         ),
     ];
     for (config, expected) in cases {
@@ -273,7 +273,7 @@ fn errors_give_keyword_line_and_hint() {
     let regex = why("real_server 10.0.1.1 80 { HTTP_GET { url { regex \"(a)\\\\1\" } } }");
     assert!(regex.contains("backreference"), "{regex}");
     let address = |text: &str| read(text, real).expect_err(text).to_string();
-    assert_eq!(address(""), "address:1: it is missing");
+    assert_eq!(address(""), "address:1: value is missing");
     assert_eq!(
         address("web 80"),
         "address:1: 'web 80' is not an address with a port"

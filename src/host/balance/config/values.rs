@@ -22,15 +22,11 @@ pub(super) fn unknown(item: &Item, block: &str, known: &[&str]) -> Broken {
     let cure = match meant(word, known.iter().copied()) {
         Some(meant) => format!("did you mean {meant}?"),
         None => format!(
-            "remove it, or put it into the block where it belongs; {block} has {}",
+            "remove it or move it to the correct block; {block} accepts {}",
             known.join(", ")
         ),
     };
-    Broken::at(
-        &item.at,
-        format!("{word}: there is no such word in {block}"),
-    )
-    .cure(cure)
+    Broken::at(&item.at, format!("{word}: unknown keyword in {block}")).cure(cure)
 }
 
 /// Returns the arguments after the keyword.
@@ -44,13 +40,13 @@ pub(super) fn word<'i>(item: &'i Item, example: &str) -> Read<&'i str> {
         [one] => Ok(one),
         [] => Err(wrong(
             item,
-            "its value is missing",
-            format!("write {} {example}", item.words[0]),
+            "value is missing",
+            format!("use, for example, {} {example}", item.words[0]),
         )),
         [_, more, ..] => Err(wrong(
             item,
-            format!("'{more}' is one word too many"),
-            "put a ; between two lines, and quotes around what belongs together",
+            format!("unexpected argument '{more}'"),
+            "separate statements with ; and quote values that contain spaces",
         )),
     }
 }
@@ -61,8 +57,8 @@ pub(super) fn number<T: FromStr>(item: &Item, example: &str) -> Read<T> {
     text.parse().map_err(|_| {
         wrong(
             item,
-            format!("'{text}' is not a number in its range"),
-            format!("write {} {example}", item.words[0]),
+            format!("'{text}' is not a number in the valid range"),
+            format!("use, for example, {} {example}", item.words[0]),
         )
     })
 }
@@ -80,7 +76,7 @@ pub(super) fn millis(item: &Item, least_ms: u64) -> Read<u64> {
         wrong(
             item,
             format!("'{text}' is not a number of seconds from {least} to 86400"),
-            format!("write {} 2", item.words[0]),
+            format!("use, for example, {} 2", item.words[0]),
         )
     })
 }
@@ -96,7 +92,7 @@ pub(super) fn switch(item: &Item) -> Read<bool> {
         _ => Err(wrong(
             item,
             format!("'{text}' is neither on nor off"),
-            format!("write {} on", item.words[0]),
+            format!("use, for example, {} on", item.words[0]),
         )),
     }
 }
@@ -107,7 +103,7 @@ pub(super) fn ip(item: &Item, text: &str) -> Read<IpAddr> {
         wrong(
             item,
             format!("'{text}' is not an IPv4 or IPv6 address"),
-            "write the address itself: a name would have to be looked up in the middle of an outage",
+            "use an IP address: a host name would have to be resolved during an outage",
         )
     })
 }
@@ -118,7 +114,7 @@ pub(super) fn port(item: &Item, text: &str) -> Read<u16> {
         wrong(
             item,
             format!("'{text}' is not a port from 0 to 65535"),
-            "write for example 80",
+            "use, for example, 80",
         )
     })
 }
@@ -130,13 +126,13 @@ pub(super) fn socket(item: &Item) -> Read<SocketAddr> {
         [address, number] => Ok(SocketAddr::new(ip(item, address)?, port(item, number)?)),
         [] => Err(wrong(
             item,
-            "its address is missing",
-            format!("write {} 10.0.1.1 80", item.words[0]),
+            "address is missing",
+            format!("use, for example, {} 10.0.1.1 80", item.words[0]),
         )),
         [_, _, more, ..] => Err(wrong(
             item,
-            format!("'{more}' is one word too many"),
-            "write address and port only",
+            format!("unexpected argument '{more}'"),
+            "specify only an address and a port",
         )),
     }
 }
@@ -150,8 +146,8 @@ pub(super) fn method(item: &Item) -> Read<Method> {
         Some(&"remcsum") => Ok(Checksum::Remote),
         Some(other) => Err(wrong(
             item,
-            format!("'{other}' is no checksum"),
-            "write nocsum, csum or remcsum",
+            format!("unknown checksum mode '{other}'"),
+            "use nocsum, csum or remcsum",
         )),
     };
     match words.as_slice() {
@@ -165,13 +161,17 @@ pub(super) fn method(item: &Item) -> Read<Method> {
             }))
         }
         ["TUN", "type", "gre", more @ ..] if more.len() < 2 => match sum(more.first())? {
-            Checksum::Remote => Err(wrong(item, "gre has no remcsum", "write csum or nocsum")),
+            Checksum::Remote => Err(wrong(
+                item,
+                "gre does not support remcsum",
+                "use csum or nocsum",
+            )),
             checksum => Ok(Method::Tunnel(Tunnel::Gre { checksum })),
         },
         _ => Err(wrong(
             item,
-            format!("'{}' is no way to a server", words.join(" ")),
-            "write NAT, DR, TUN, TUN type gue port 6080, or TUN type gre",
+            format!("unknown forwarding method '{}'", words.join(" ")),
+            "use NAT, DR, TUN, TUN type gue port 6080, or TUN type gre",
         )),
     }
 }
@@ -197,24 +197,27 @@ pub(super) fn program(item: &Item) -> Read<Program> {
         _ => {
             return Err(wrong(
                 item,
-                "a program and its words are one word here, then come user and group",
-                format!("write {} \"/usr/local/bin/tell me\"", item.words[0]),
+                "expected a quoted command line, optionally followed by a user and group",
+                format!(
+                    "use, for example, {} \"/usr/local/bin/notify arg\"",
+                    item.words[0]
+                ),
             ));
         }
     };
     let words = split(text).ok_or_else(|| {
         wrong(
             item,
-            format!("a quote in '{text}' is never closed"),
-            "close it",
+            format!("unterminated quote in '{text}'"),
+            "add the closing quote",
         )
     })?;
     match words.first() {
         Some(first) if first.starts_with('/') => Ok(Program { words, user }),
         _ => Err(wrong(
             item,
-            format!("'{text}' does not begin with the path of a program"),
-            "write the whole path, from / on",
+            format!("'{text}' does not start with an absolute path"),
+            "specify the full path of the program",
         )),
     }
 }
@@ -254,7 +257,7 @@ pub(super) fn digits(item: &Item, words: &[String]) -> Read<Vec<Option<u8>>> {
                     return Err(wrong(
                         item,
                         format!("'{word}' is not hexadecimal"),
-                        "write bytes, for example 01ff 20",
+                        "specify bytes, for example 01ff 20",
                     ));
                 }
             }

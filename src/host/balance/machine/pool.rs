@@ -347,7 +347,7 @@ impl State {
                     self.trouble = Some((pulse.check.probe.word(), reason.clone()))
                 }
                 Verdict::Unknown if pulse.check.alpha => {
-                    self.trouble = Some((pulse.check.probe.word(), "not asked yet".into()));
+                    self.trouble = Some((pulse.check.probe.word(), "not checked yet".into()));
                 }
                 Verdict::Unknown => {}
             }

@@ -50,7 +50,7 @@ impl Pulse {
             verdict: match was {
                 None => Verdict::Unknown,
                 Some(Some(change)) => Verdict::Good(change),
-                Some(None) => Verdict::Bad("down before".into()),
+                Some(None) => Verdict::Bad("down at the previous check".into()),
             },
             forgiven: 0,
             passed: 0,

@@ -83,7 +83,8 @@ pub enum PlaneError {
 }
 
 /// Message for a [`SyncDaemon`] on a data plane that does not support it.
-pub const UNSHARED: &str = "parameter sync: nftables can't share connections; with lvs_sched mh and mh-port another director goes on with them";
+pub const UNSHARED: &str = "parameter sync: nftables can't share connections between directors; use lvs_sched mh with \
+     mh-port so that they survive a failover";
 
 /// A data plane available on this host.
 #[derive(Debug)]

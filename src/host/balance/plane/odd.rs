@@ -15,13 +15,17 @@ pub(super) fn said(table: &Table) -> Vec<String> {
         };
         if !tunnels && !table.fronts.iter().any(same_family) {
             return Some(format!(
-                "server {name} gets nothing: clients come by the other IP version, and only a tunnel leads from one to the other"
+                "server {name} gets no traffic: clients use the other IP version, which requires \
+                 a tunnel"
             ));
         }
         let other_port = |front: &Front| matches!(front, Front::Address(_, port) if ![0, *port].contains(&server.port));
         let keeps_port = server.method != Method::Nat;
         (keeps_port && table.fronts.iter().any(other_port)).then(|| {
-            format!("server {name} gets packets for the port that clients connect to: only NAT changes it")
+            format!(
+                "server {name} receives packets on the virtual server's port: only NAT can change \
+                 the port"
+            )
         })
     };
     table.servers.iter().filter_map(said).collect()
@@ -60,8 +64,8 @@ mod tests {
         assert_eq!(
             said(&table),
             [
-                "server 10.0.0.2:8080 gets packets for the port that clients connect to: only NAT changes it",
-                "server [fd00::1]:8080 gets nothing: clients come by the other IP version, and only a tunnel leads from one to the other",
+                "server 10.0.0.2:8080 receives packets on the virtual server's port: only NAT can change the port",
+                "server [fd00::1]:8080 gets no traffic: clients use the other IP version, which requires a tunnel",
             ]
         );
     }

@@ -81,7 +81,7 @@ impl Hand {
 
     pub(super) fn call(&self, call: Call) {
         if let Err(error) = self.calls.try_send(call) {
-            tracing::error!(%error, "somebody does not hear of a change: too many wait");
+            tracing::error!(%error, "notification queue is full; dropping a state change");
         }
     }
 
@@ -92,7 +92,9 @@ impl Hand {
         async move {
             match done.wait_for(|done| done.0 >= number).await {
                 Ok(done) => done.1.clone(),
-                Err(_) => Err(Refusal::error("it was stopped meanwhile")),
+                Err(_) => Err(Refusal::error(
+                    "the virtual server was stopped during the operation",
+                )),
             }
         }
     }
@@ -102,7 +104,7 @@ impl Hand {
         let looks = self.looks.clone();
         async move {
             let (answer, looked) = oneshot::channel();
-            let gone = || Refusal::error("it was stopped meanwhile");
+            let gone = || Refusal::error("the virtual server was stopped during the operation");
             looks.send(answer).await.map_err(|_| gone())?;
             looked.await.map_err(|_| gone())?
         }
@@ -135,7 +137,7 @@ async fn carry(
                 held = Some(table.clone());
             }
             if let Err(error) = &done {
-                tracing::error!(name = table.name, %error, "the kernel does not take a table");
+                tracing::error!(name = table.name, %error, "failed to update the kernel table of a virtual server");
             }
             drop(tell.send_replace((number, done.map_err(Refusal::from))));
         }
@@ -180,10 +182,10 @@ async fn call(mut called: mpsc::Receiver<Call>, _busy: Arc<()>) {
             Ok(ended) if ended.how == How::Exited(0) => {}
             Ok(ended) => tracing::warn!(
                 program = name,
-                "a program that was told: {}",
+                "notify script failed: {}",
                 program::text(&ended.how, CALL_LIMIT)
             ),
-            Err(error) => tracing::warn!(program = name, error, "a program can't be told"),
+            Err(error) => tracing::warn!(program = name, error, "failed to run notify script"),
         }
     }
 }

@@ -207,11 +207,11 @@ impl Server {
                 Err(refusal) => Err(refusal),
             };
             match taken {
-                Ok(()) => tracing::info!(name, "a virtual server is taken up"),
+                Ok(()) => tracing::info!(name, "adopted virtual server from the previous process"),
                 Err(refusal) => tracing::error!(
                     name,
                     error = refusal.reason,
-                    "a virtual server can't be taken up"
+                    "failed to adopt virtual server from the previous process"
                 ),
             }
         }
@@ -261,7 +261,7 @@ impl Server {
             let looked = look.await.map(|held| match (held, &unshared) {
                 (false, _) => (
                     OcfExit::DEGRADED,
-                    Some("the kernel's table was changed by somebody else; it is as configured again"),
+                    Some("the kernel table was modified externally and has been restored"),
                 ),
                 (true, Some(trouble)) => (OcfExit::DEGRADED, Some(trouble.as_str())),
                 (true, None) => (OcfExit::OK, None),
@@ -353,7 +353,7 @@ impl Server {
             self.place.keep(name, &record).map_err(|error| {
                 let file = self.place.record(name);
                 Refusal::error(format!(
-                    "failed to write {}: {error}; make room there",
+                    "failed to write {}: {error}; free up space on that file system",
                     file.display()
                 ))
             })?;
@@ -549,7 +549,7 @@ impl Server {
             picture: service.news.picture().clone(),
         };
         if let Err(error) = self.place.keep(name, &record) {
-            tracing::error!(name, %error, "what the next process needs can't be written");
+            tracing::error!(name, %error, "failed to save the state of a virtual server");
         }
     }
 }
@@ -557,8 +557,9 @@ impl Server {
 /// Returns the error for a started virtual server whose state file is unreadable.
 fn lost(name: &str) -> Refusal {
     Refusal::error(format!(
-        "its record can't be read, so its table may still be in the kernel; give it the parameters again that it was started with \
-         and stop it, or remove the table (nft delete table ip systole_lb_{name}, or ipvsadm -D), then the record {name}.json"
+        "its state file is unreadable, so its table may still be in the kernel; restore the \
+         parameters that it was started with and stop it, or remove the table (nft delete table \
+         ip systole_lb_{name}, or ipvsadm -D) and then the state file {name}.json"
     ))
 }
 
@@ -602,7 +603,7 @@ async fn serve(stream: UnixStream, sender: mpsc::Sender<Happening>) {
         }
         Err(error) => Reply {
             exit: OcfExit::ERROR,
-            reason: Some(format!("a request that can't be read: {error}")),
+            reason: Some(format!("failed to parse request: {error}")),
         },
     };
     if let Ok(mut line) = serde_json::to_vec(&reply) {

@@ -12,9 +12,9 @@ pub(super) fn write(pipes: &[String], line: &str) {
         match write_line(Path::new(pipe), line) {
             Ok(()) => {}
             Err(error) if error.raw_os_error() == Some(Errno::ENXIO as i32) => {
-                tracing::debug!(pipe, line, "nobody reads the pipe");
+                tracing::debug!(pipe, line, "notify FIFO has no reader");
             }
-            Err(error) => tracing::warn!(pipe, line, %error, "a line can't be written to a pipe"),
+            Err(error) => tracing::warn!(pipe, line, %error, "failed to write to notify FIFO"),
         }
     }
 }

@@ -74,7 +74,8 @@ impl Sharing {
     pub(super) fn trouble(&self, name: &str) -> Option<String> {
         if self.others.iter().any(|other| other == name) {
             return Some(format!(
-                "parameter sync: a node shares connections in one way, and {} has other words for it; give both the same",
+                "parameter sync: a node has only one sync configuration, and {} has different \
+                 settings; use the same value for both",
                 self.first
             ));
         }
@@ -110,7 +111,7 @@ async fn carry(
         last = wanted.map(|(sync, _)| sync).or(last);
         let trouble = done.err().map(|error| error.to_string());
         if let Some(trouble) = &trouble {
-            tracing::warn!(trouble, "connections are not shared with other directors");
+            tracing::warn!(trouble, "failed to configure connection synchronization");
         }
         let failed = trouble.is_some();
         drop(tell.send_replace(trouble));
@@ -166,6 +167,6 @@ mod tests {
         sharing.want(wishes.into_iter(), None, &Arc::new(()));
         assert_eq!(sharing.trouble("mail"), None);
         let said = sharing.trouble("web").unwrap();
-        assert!(said.contains("mail has other words"), "{said}");
+        assert!(said.contains("mail has different settings"), "{said}");
     }
 }

@@ -101,24 +101,27 @@ fn rejects_invalid_or_excessive_expansion() {
     for (text, says) in [
         (
             "~SEQ(A,1,70000) a",
-            "k:1: ~SEQ(...): 1 to 70000 are too many values",
+            "k:1: ~SEQ(...): range 1 to 70000 has too many values",
         ),
         (
             "~SEQ(A,1,-1,3) a",
-            "k:1: ~SEQ(...): no steps of -1 lead from 1 to 3",
+            "k:1: ~SEQ(...): step -1 does not lead from 1 to 3",
         ),
-        ("~SEQ(A,1,0,3) a", "k:1: ~SEQ(...): no steps of 0"),
-        ("~SEQ(A,one) a", "k:1: ~SEQ(...): \"one\" is no number"),
-        ("~SEQ(A,1 a", "k:1: ~SEQ(...): the ) is missing"),
-        ("~LST(A) a", "k:1: ~LST(...): it has 0 values"),
-        ("~LST({A,B},{1}) a", "k:1: ~LST(...): 2 names, but \"1\""),
+        ("~SEQ(A,1,0,3) a", "k:1: ~SEQ(...): step 0 does not lead"),
+        ("~SEQ(A,one) a", "k:1: ~SEQ(...): \"one\" is not a number"),
+        ("~SEQ(A,1 a", "k:1: ~SEQ(...): missing )"),
+        ("~LST(A) a", "k:1: ~LST(...): invalid number of values: 0"),
+        (
+            "~LST({A,B},{1}) a",
+            "k:1: ~LST(...): expected 2 values, but got \"1\"",
+        ),
         ("~FILE(A) a", "k:1: ~FILE(...)"),
         (
             "\n~SEQ(A,300) ~SEQ(B,300) a",
-            "k:2: its names and series make more than",
+            "k:2: variables and sequences expand to more than",
         ),
         ("$A=$A\n$A", "k:2: the line gets too long"),
-        ("$A=b \\\n$A\n$A", "k:3: its names and series"),
+        ("$A=b \\\n$A\n$A", "k:3: variables and sequences"),
         (
             "$A=${B}${B}\n$B=${C}${C}\n$C=${A}x\n$A",
             "k:4: the line gets too long",

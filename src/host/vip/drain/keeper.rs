@@ -59,7 +59,7 @@ pub(crate) async fn leave(
     if !elsewhere.any(|a| a.link == here.link && is_own(a.ip)) {
         let family = if ip.is_ipv4() { "IPv4" } else { "IPv6" };
         return Err(io::Error::other(format!(
-            "interface {} needs an {family} address of its own, to reach clients with",
+            "interface {} needs an {family} address of its own to reach clients",
             link.name
         )));
     }
@@ -93,7 +93,7 @@ async fn begun(path: &Path) -> io::Result<()> {
     let until = Mono::now().plus(BEGIN_MS);
     while !fs::read_to_string(path)?.ends_with(READY) {
         if Mono::now() > until {
-            return Err(io::Error::other("no process began that keeps them"));
+            return Err(io::Error::other("the keeper process did not start"));
         }
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
@@ -172,7 +172,7 @@ pub(crate) async fn keep(env: &Env, param: &Param, ip: IpAddr) -> io::Result<()>
     let kernel = Kernel::connect().map_err(io::Error::other)?;
     let nic = fs::read_to_string(&path)?;
     let seen = kernel.seen(None).await.map_err(io::Error::other)?;
-    let gone = || io::Error::other(format!("interface {nic} is gone"));
+    let gone = || io::Error::other(format!("interface {nic} no longer exists"));
     let mut line = Line::open(&seen, seen.find(&nic).ok_or_else(gone)?, ip)?;
     fs::write(&path, READY)?;
     let began = Mono::now();

@@ -46,7 +46,7 @@ pub(super) struct Ipvs {
 impl Ipvs {
     /// Returns `None` if the kernel lacks IPVS. The kernel loads the module on demand.
     pub(super) async fn find() -> Result<Option<Self>, PlaneError> {
-        let refused = |e: io::Error| refused("ask the kernel for IPVS", &e);
+        let refused = |e: io::Error| refused("query the kernel for IPVS", &e);
         let line = Line::open(NETLINK_GENERIC).map_err(refused)?;
         let mut question = GenlMessage::from_payload(GenlCtrl {
             cmd: GenlCtrlCmd::GetFamily,
@@ -151,7 +151,7 @@ impl Ipvs {
         let line = open()?;
         let question = self.message(Message::of_daemon(Command::GetDaemon, None));
         let told = line.list(question).await;
-        let told = told.map_err(|e| refused("list the sync daemons of IPVS", &e))?;
+        let told = told.map_err(|e| refused("list the IPVS sync daemons", &e))?;
         let seen: Vec<_> = told.iter().filter_map(|m| m.payload.daemon()).collect();
         for (role, is_wanted) in sync::numbered(roles) {
             let is_there = seen.iter().any(|daemon| daemon.long(1) == Some(role));
@@ -163,7 +163,7 @@ impl Ipvs {
             if is_wanted && !fits {
                 let new = Message::of_daemon(Command::NewDaemon, Some(sync::daemon(role, sync)));
                 let done = line.tell(self.message(new)).await;
-                let what = format!("share connections on interface {}", sync.interface);
+                let what = format!("synchronize connections on interface {}", sync.interface);
                 done.map_err(|e| refused(&what, &e))?;
             }
         }
@@ -182,7 +182,7 @@ impl Ipvs {
         let told = line
             .tell(self.message(Message::of_timeouts(timeouts)))
             .await;
-        told.map_err(|e| refused("set the timeouts of IPVS", &e))
+        told.map_err(|e| refused("set the IPVS timeouts", &e))
     }
 
     async fn end(
@@ -194,7 +194,7 @@ impl Ipvs {
         let old = Message::of_daemon(Command::DelDaemon, Some(sync::daemon(role, sync)));
         match line.tell(self.message(old)).await {
             Err(e) if e.raw_os_error() == Some(Errno::ESRCH as i32) => Ok(()),
-            done => done.map_err(|e| refused("end a sync daemon of IPVS", &e)),
+            done => done.map_err(|e| refused("stop an IPVS sync daemon", &e)),
         }
     }
 
@@ -204,7 +204,7 @@ impl Ipvs {
     ) -> Result<Vec<Service>, PlaneError> {
         let question = self.message(Message::new(Command::GetService, None, None));
         let told = line.list(question).await;
-        let told = told.map_err(|e| refused("list the virtual servers of IPVS", &e))?;
+        let told = told.map_err(|e| refused("list the IPVS virtual servers", &e))?;
         Ok(told.iter().filter_map(|m| m.payload.service()).collect())
     }
 
@@ -236,7 +236,7 @@ impl Ipvs {
     ) -> Result<Vec<(message::Dest, u32)>, PlaneError> {
         let question = self.message(Message::new(Command::GetDest, Some(service), None));
         let told = line.list(question).await;
-        let told = told.map_err(|e| refused("list the servers of IPVS", &e))?;
+        let told = told.map_err(|e| refused("list the IPVS real servers", &e))?;
         Ok(told
             .iter()
             .filter_map(|m| m.payload.dest(service))
@@ -252,7 +252,7 @@ impl Ipvs {
 }
 
 fn open() -> Result<Line<GenlMessage<Message>>, PlaneError> {
-    Line::open(NETLINK_GENERIC).map_err(|e| refused("open a socket to IPVS", &e))
+    Line::open(NETLINK_GENERIC).map_err(|e| refused("open an IPVS netlink socket", &e))
 }
 
 /// Sets the sysctls. Called only for the first virtual server, so later changes by the

@@ -47,7 +47,7 @@ impl Nft {
             Err(NftError::Refused(cause)) => Err(PlaneError::Missing(format!(
                 "the kernel has no nftables ({cause}); load the module nf_tables or ip_vs"
             ))),
-            Err(other) => Err(failed("ask the kernel for nftables", other)),
+            Err(other) => Err(failed("query the kernel for nftables", other)),
         }
     }
 
@@ -71,7 +71,7 @@ impl Nft {
             if !text::passes_on(table) {
                 let gone = change::gone(listed.as_deref().unwrap_or_default(), part);
                 let forgotten = tracked::forget(table, family, &gone).await;
-                forgotten.map_err(|e| untracked("end connections to servers that are gone", &e))?;
+                forgotten.map_err(|e| untracked("close connections to removed servers", &e))?;
             }
             self.seal(&name, part).await?;
         }
@@ -84,7 +84,7 @@ impl Nft {
         let Some(listed) = self.list(family, name).await? else {
             return Err(PlaneError::Refused {
                 what: format!("set table {} {name}", family.word()),
-                cause: "it is gone again: somebody else removes it, too".to_owned(),
+                cause: "another process deleted the table concurrently".to_owned(),
             });
         };
         let seal = change::seal(part, &listed);
@@ -188,7 +188,7 @@ fn untracked(what: &str, error: &io::Error) -> PlaneError {
 /// Returns the local addresses.
 async fn here() -> Result<Vec<IpAddr>, PlaneError> {
     let refused = |e: crate::net::link::LinkError| PlaneError::Refused {
-        what: "list the addresses of this machine".to_owned(),
+        what: "list the local addresses".to_owned(),
         cause: e.to_string(),
     };
     let kernel = Kernel::connect().map_err(refused)?;

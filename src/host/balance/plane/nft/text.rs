@@ -530,49 +530,52 @@ pub(in crate::balance::plane) fn unsupported(table: &Table) -> Vec<String> {
     let direct = passes_on(table);
     let scheduler = words::scheduler(table.scheduler);
     let instead = match table.scheduler {
-        Scheduler::Lc | Scheduler::Wlc | Scheduler::Sed | Scheduler::Nq | Scheduler::Twos => Some(
-            "can't compare numbers of connections, so a hash of the client's address and port chooses",
-        ),
-        Scheduler::Lblc | Scheduler::Lblcr => {
-            Some("does not know who is overloaded, so it is as dh")
+        Scheduler::Lc | Scheduler::Wlc | Scheduler::Sed | Scheduler::Nq | Scheduler::Twos => {
+            Some("cannot compare connection counts; hashing the client's address and port instead")
         }
-        Scheduler::Ovf => Some("does not know who has too many connections, so it is as fo"),
+        Scheduler::Lblc | Scheduler::Lblcr => {
+            Some("cannot detect overloaded servers; using dh instead")
+        }
+        Scheduler::Ovf => Some("cannot detect servers with too many connections; using fo instead"),
         Scheduler::Rr | Scheduler::Wrr if direct => Some(
-            "does not take turns with direct routing, so a hash of the client's address and port chooses",
+            "does not support round-robin with direct routing; hashing the client's address and \
+             port instead",
         ),
         _ => None,
     };
     said.extend(instead.map(|instead| format!("scheduler {scheduler}: nftables {instead}")));
     if table.timeouts != Timeouts::default() && direct {
         said.push(
-            "timeouts: without effect, since nftables tracks no connections with direct routing"
+            "timeouts: ignored, because nftables does not track connections with direct routing"
                 .to_owned(),
         );
     }
     if table.one_packet {
-        said.push("ops: nftables spreads connections, not single packets".to_owned());
+        said.push("ops: nftables balances connections, not individual packets".to_owned());
     }
     let engine = table.persistence.as_ref().and_then(|p| p.engine.as_ref());
     if let Some(engine) = engine {
         said.push(format!(
-            "persistence_engine {engine}: nftables knows a client by its address only"
+            "persistence_engine {engine}: nftables identifies clients by address only"
         ));
     }
     for server in &table.servers {
         let name = SocketAddr::new(server.ip, server.port);
         if matches!(server.method, Method::Tunnel(_)) {
             said.push(format!(
-                "server {name}: nftables has no tunnels, so it gets nothing; use NAT or DR"
+                "server {name}: gets no traffic, because nftables does not support tunnels; use \
+                 NAT or DR"
             ));
         }
         if server.upper > 0 && direct {
             said.push(format!(
-                "server {name}: uthreshold is not kept, since with direct routing nftables does not count connections"
+                "server {name}: uthreshold is ignored, because nftables does not count \
+                 connections with direct routing"
             ));
         }
         if server.lower > 0 {
             said.push(format!(
-                "server {name}: lthreshold is not kept; below uthreshold it gets connections again"
+                "server {name}: lthreshold is ignored; new connections resume below uthreshold"
             ));
         }
     }
