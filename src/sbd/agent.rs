@@ -115,7 +115,10 @@ pub(super) fn run(words: &[String]) -> u8 {
         // Only with three disks can a majority succeed while one hangs.
         ..3 => respond(&call),
         _ => worker::call(&call).unwrap_or_else(|e| {
-            let _ = writeln!(io::stderr(), "fence_sbd: no worker process: {e}");
+            let _ = writeln!(
+                io::stderr(),
+                "fence_sbd: failed to run the worker process: {e}"
+            );
             respond(&call)
         }),
     };
@@ -144,7 +147,7 @@ fn act(call: &Call, out: &mut impl Write) -> Result<u8, String> {
         return Ok(0);
     }
     if call.disks.is_empty() {
-        return Err("name the shared disks in its parameter `devices`".to_owned());
+        return Err("parameter `devices` is missing; set it to the shared disks".to_owned());
     }
     let order = match action {
         "validate-all" => return Ok(0),
@@ -166,10 +169,10 @@ fn act(call: &Call, out: &mut impl Write) -> Result<u8, String> {
         "on" => Some(Message::Clear),
         "off" => Some(Message::Off),
         "reboot" => Some(Message::Reset),
-        other => return Err(format!("there is no action `{other}`")),
+        other => return Err(format!("unknown action `{other}`")),
     };
     let node = call.plug.as_deref().filter(|plug| !plug.is_empty());
-    let node = node.ok_or("name the node in its parameter `plug`")?;
+    let node = node.ok_or("parameter `plug` is missing; set it to the target node")?;
     if let Some(message) = order {
         if message != Message::Clear {
             std::thread::sleep(Duration::from_millis(call.delay_ms));

@@ -24,19 +24,20 @@ pub enum Error {
     #[error("{path}: {1}", path = .0.display())]
     Io(PathBuf, io::Error),
     /// The disk is not initialized.
-    #[error("{path} is no disk of sbd: make it one with `sbd -d {path} create`, which overwrites its first megabyte", path = .0.display())]
+    #[error("{path} is not an SBD disk: initialize it with `sbd -d {path} create`, which overwrites \
+         its first megabyte", path = .0.display())]
     NoHeader(PathBuf),
     /// All 255 slots are allocated.
-    #[error("{path} has no free slot: `sbd -d {path} list` shows who has them", path = .0.display())]
+    #[error("{path} has no free slot: run `sbd -d {path} list` to see their owners", path = .0.display())]
     Full(PathBuf),
     /// The node has no slot, so it would not see a message.
-    #[error("{path} has no slot for {1}: it takes one when its guard reads the disk", path = .0.display())]
+    #[error("{path} has no slot for {1}: the node allocates one when its guard reads the disk", path = .0.display())]
     NoSlot(PathBuf, String),
     /// No disk accepted the message.
-    #[error("the disks do not answer")]
+    #[error("the disks do not respond")]
     Silent,
     /// The disk or its slots were reinitialized.
-    #[error("{path} was made anew since it was opened", path = .0.display())]
+    #[error("{path} was reinitialized after it was opened", path = .0.display())]
     Changed(PathBuf),
 }
 
@@ -87,9 +88,11 @@ impl Disk {
             let piece = aligned(&mut memory, *size as usize);
             file.read_exact_at(piece, 0).is_ok()
         });
-        let sector = fits
-            .next()
-            .ok_or_else(|| io(io::Error::other("it can't be read")))?;
+        let sector = fits.next().ok_or_else(|| {
+            io(io::Error::other(
+                "failed to read with any supported sector size",
+            ))
+        })?;
         let header = Header { sector, ..header };
         let mut disk = Self {
             path: path.into(),
@@ -231,7 +234,7 @@ fn direct(path: &Path, to_write: bool) -> io::Result<File> {
     let flags = rights | OFlags::SYNC | OFlags::CLOEXEC;
     let kind = std::fs::metadata(path)?.file_type();
     if !kind.is_block_device() && !kind.is_file() {
-        return Err(io::Error::other("it is no disk"));
+        return Err(io::Error::other("not a block device or regular file"));
     }
     let opened = match open(path, flags | OFlags::DIRECT, Mode::empty()) {
         Err(Errno::INVAL) if kind.is_file() => open(path, flags, Mode::empty()),

@@ -51,11 +51,11 @@ impl Health {
         }
         let mut devices = Family::gauge(
             "ha_cluster_sbd_devices",
-            "Shared disks by which this node is fenced, and whether it can read them.",
+            "SBD disks used to fence this node, and whether it can read them.",
         );
         let mut timeouts = Family::gauge(
             "ha_cluster_sbd_timeouts",
-            "What the disk says that a node may take, in seconds.",
+            "Timeouts stored in the SBD disk header, in seconds.",
         );
         let now = Mono::now();
         for disk in &self.0 {

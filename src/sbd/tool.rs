@@ -70,16 +70,12 @@ struct Ignored {
 
 fn word(text: &str) -> Result<Message, String> {
     let known = Message::ALL.into_iter().find(|one| one.as_str() == text);
-    known.ok_or_else(|| "write test, reset, off, crashdump, exit or clear".into())
+    known.ok_or_else(|| "expected test, reset, off, crashdump, exit or clear".into())
 }
 
 /// Command line when invoked as `sbd`.
 #[derive(Debug, Parser)]
-#[command(
-    name = "sbd",
-    version,
-    about = "Shared disks by which nodes are fenced"
-)]
+#[command(name = "sbd", version, about = "Manage shared disks for SBD fencing")]
 struct Sbd {
     #[command(flatten)]
     tool: Tool,

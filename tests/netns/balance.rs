@@ -235,7 +235,7 @@ fn connections_outlive_the_process() {
     };
     done(&lab, "start");
     until(&lab, &["host2", "host3"]);
-    for (signal, said) in [("KILL", "had ended"), ("STOP", "did not answer")] {
+    for (signal, said) in [("KILL", "had exited"), ("STOP", "did not respond")] {
         shell(&lab, "host1", &format!("kill -{signal} $(cat {PROCESS})"));
         assert!(
             !answers(&lab, 10).contains(&"nobody".to_owned()),

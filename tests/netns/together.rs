@@ -74,7 +74,7 @@ fn all_are_master_or_none() {
     std::thread::sleep(5 * SECOND);
     let said = good(&leg(&lab, "monitor", "gw-in", "priority=150"));
     assert!(
-        said.ends_with("waits for gw-out, whose speaker does not run here"),
+        said.ends_with("waiting for gw-out, whose speaker is not running on this node"),
         "{said}"
     );
     assert_eq!(
@@ -91,7 +91,7 @@ fn all_are_master_or_none() {
     assert_eq!(said.code, 1, "{said:?}");
     assert!(
         said.err
-            .contains("gw-out, which changes together with this, has a fault"),
+            .contains("gw-out, a member of the same sync group, has a fault"),
         "{said:?}"
     );
     shell(&lab, "host1", "ip link set eth1 up");
@@ -112,7 +112,7 @@ fn all_are_master_or_none() {
     both_at(&lab, "host2", "the greater one waits");
     let said = good(&leg(&lab, "monitor", "gw-in", "priority=150"));
     assert!(
-        said.ends_with("waits for gw-out, which is no master"),
+        said.ends_with("waiting for gw-out, which is not master"),
         "{said}"
     );
     good(&leg(&lab, "reload-agent", "gw-out", "priority=150"));

@@ -303,7 +303,7 @@ fn silent_master_keeps_its_address() {
     assert!(said.out.starts_with("contested: "), "{}", said.out);
     assert!(
         said.out
-            .contains("dropped an advert of 10.77.0.2: its password is not ours"),
+            .contains("dropped an advert from 10.77.0.2: password does not match"),
         "{}",
         said.out
     );

@@ -237,11 +237,11 @@ fn errors_report_line_numbers() {
             "vrrp_instance A {\n virtual_ipaddress {\n",
             "f:2: the block virtual_ipaddress is never closed",
         ),
-        ("vrrp_instance A {\n}\n}\n", "f:3: a } closes nothing"),
+        ("vrrp_instance A {\n}\n}\n", "f:3: unmatched }"),
         ("vrrp_instance {\n}\n", "f:1: vrrp_instance has no name"),
         ("vrrp_script a {\n script \"x\n}\n", "f:2: the quote"),
-        ("include gone.conf\n", "f:1: gone.conf can't be included"),
-        ("{\n}\n", "f:1: a { without a name"),
+        ("include gone.conf\n", "f:1: failed to include gone.conf"),
+        ("{\n}\n", "f:1: { without a block name"),
         ("vrrp_instance A {\n}\n~SEQ(A, 2, 1, 1) $A\n", "f:3: ~SEQ("),
     ] {
         let told = broken(text, Kind::Keepalived);
