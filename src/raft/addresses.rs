@@ -1,5 +1,5 @@
-//! Which addresses a member may have. Checked where they are given, and again when the change is applied, because another
-//! member may have got one of them meanwhile.
+//! Validation of member addresses. They are checked on input and again when the change is applied,
+//! because another member may have taken one in the meantime.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -7,13 +7,13 @@ use std::net::{IpAddr, SocketAddr};
 use super::vocab::Member;
 use crate::terms::NodeId;
 
-/// More networks than anybody has.
+/// Maximum number of addresses per node; more than any real cluster needs.
 const MOST: usize = 8;
 
-/// Whether these can be the addresses of one node, whichever.
+/// Checks that the addresses are valid for a single node, ignoring other members.
 ///
 /// # Errors
-/// Says which of them can't, and why.
+/// Names the invalid address and the reason.
 pub fn usable(addresses: &[SocketAddr]) -> Result<(), String> {
     if addresses.is_empty() {
         return Err("a node needs at least one address".into());
@@ -39,7 +39,7 @@ pub fn usable(addresses: &[SocketAddr]) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether `id` may have these, beside the other members.
+/// Checks that the addresses are valid for `id` and do not collide with other members.
 pub(super) fn fit(
     addresses: &[SocketAddr],
     id: NodeId,
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_of_a_machine_is_refused_with_the_reason() {
+    fn rejects_invalid_addresses_with_a_reason() {
         assert_eq!(
             usable(&addresses("10.0.0.1:5405 [2001:db8::1]:5405")),
             Ok(())
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_belongs_to_one_member() {
+    fn rejects_address_used_by_another_member() {
         let member = |id: u32, text: &str| Member {
             id: NodeId(id),
             name: format!("n{id}").as_str().into(),

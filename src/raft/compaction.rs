@@ -62,7 +62,7 @@ impl Inner {
         let snapshot = async {
             while !covers(&metrics.borrow()) {
                 core.trigger().snapshot().await.map_err(stopped)?;
-                // The loop's condition tells the outcome.
+                // The loop condition checks the outcome.
                 let _ = timeout(RETRY, metrics.wait_for(covers)).await;
             }
             Ok::<(), Error>(())

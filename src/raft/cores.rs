@@ -1,5 +1,6 @@
-//! openraft as it runs now. It is restarted in the same process when this node becomes the sole voter: openraft itself
-//! cannot be told so (`two_node`).
+//! Holder of the running openraft instance. The instance is restarted in-process when this node
+//! becomes the sole voter, because openraft cannot be reconfigured that way while it runs
+//! (`two_node`).
 
 use std::sync::{Mutex, PoisonError};
 
@@ -7,10 +8,10 @@ use tokio::sync::watch;
 
 use super::types::Core;
 
-/// The core that runs, and how often there was another one.
+/// The current openraft instance and its generation number.
 pub(super) struct Cores {
     core: Mutex<Core>,
-    /// Even while one runs, odd between two.
+    /// Generation number: even while an instance runs, odd during a restart.
     number: watch::Sender<u64>,
 }
 
@@ -22,34 +23,35 @@ impl Cores {
         }
     }
 
-    /// The newest one.
+    /// Returns the latest instance.
     pub(super) fn get(&self) -> Core {
         let core = self.core.lock().unwrap_or_else(PoisonError::into_inner);
         core.clone()
     }
 
-    /// Which one that is; odd when it is being replaced.
+    /// Returns the generation number; odd during a restart.
     pub(super) fn number(&self) -> u64 {
         *self.number.borrow()
     }
 
-    /// The core is about to be stopped, and another one follows.
+    /// Marks the start of a restart, before the current instance is stopped.
     pub(super) fn begin(&self) {
         self.number.send_modify(|number| *number |= 1);
     }
 
-    /// Here it is; without it, there is none any more.
+    /// Completes a restart with the new instance. `None` means that there is no replacement.
     pub(super) fn end(&self, core: Option<Core>) {
         if let Some(core) = core {
             *self.core.lock().unwrap_or_else(PoisonError::into_inner) = core;
             self.number.send_modify(|number| *number += 1);
         } else {
-            // Whoever looks for the successor finds the old one, which has ended.
+            // Callers waiting for a successor see the old, stopped instance.
             self.number.send_modify(|number| *number -= 1);
         }
     }
 
-    /// The core with this number has ended: the one that follows, if one does.
+    /// Waits for the successor of the stopped instance with this generation number, if there is
+    /// one.
     pub(super) async fn after(&self, ended: u64) -> Option<(Core, u64)> {
         let mut number = self.number.subscribe();
         let now = number.wait_for(|now| now % 2 == 0).await.ok().map(|n| *n)?;

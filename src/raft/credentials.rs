@@ -1,10 +1,9 @@
-//! What the cluster has agreed on about keys: which certificate each member shows, and which authorities are trusted. The
-//! certificates themselves travel with connections; here is what ends the older ones.
+//! Replicated key state: the certificate that each member uses, and the trusted CAs. Certificates
+//! are exchanged on connections; this state revokes the older ones.
 //!
 //! ```text
-//!   an authority is replaced:   add          every member      members have new       drop
-//!                               the new one  says it trusts    certificates of it     the old one
-//!                                            both
+//!   CA rotation:   add the   every member     members get certificates   drop the
+//!                  new CA    trusts both CAs  from the new CA            old CA
 //! ```
 
 use std::sync::Arc;
@@ -14,7 +13,7 @@ use super::vocab::{AuthorityRecord, KeyChange};
 use crate::terms::{CrmExit, NodeId};
 
 impl State {
-    /// Whether every member is known to trust this authority.
+    /// Returns whether every member is known to trust this CA.
     pub fn all_trust(&self, fingerprint: &str) -> bool {
         self.members.keys().all(|id| {
             let credential = self.credentials.get(id);
@@ -22,8 +21,8 @@ impl State {
         })
     }
 
-    /// Whose signature counts for new certificates: the newest authority, once everybody trusts it. None before there was a
-    /// second one: then it is the one that everybody has.
+    /// Returns the CA that signs new certificates: the newest one, once every member trusts it.
+    /// Returns `None` before the first rotation, when all members share the original CA.
     pub fn signing(&self) -> Option<&AuthorityRecord> {
         let newest = self.authorities.last()?;
         match self.all_trust(&newest.fingerprint) {
@@ -33,7 +32,7 @@ impl State {
     }
 }
 
-/// Applies it.
+/// Applies a key change to the state.
 pub(super) fn apply(state: &mut State, change: &KeyChange) -> Result<(), (CrmExit, String)> {
     let member = |state: &State, id: NodeId| match state.members.contains_key(&id) {
         true => Ok(()),
@@ -50,7 +49,7 @@ pub(super) fn apply(state: &mut State, change: &KeyChange) -> Result<(), (CrmExi
             member(state, *id)?;
             let all = Arc::make_mut(&mut state.credentials);
             let credential = all.entry(*id).or_default();
-            // A word that was held up must not let an older certificate in again.
+            // A delayed message must not make an older certificate valid again.
             if *generation < credential.generation {
                 let newer = credential.generation;
                 let why = format!("node {id} has used its certificate {newer}");
@@ -98,7 +97,7 @@ fn add(
     }
     let newest = state.authorities.get(1).map(|it| it.fingerprint.clone());
     if newest.is_some_and(|newest| state.all_trust(&newest)) {
-        // Members may have certificates of it by now.
+        // Members may already have certificates from the new CA.
         let why = "the authority is being replaced already: `crm cluster status` shows who has no new certificate yet";
         return Err((CrmExit::EXISTS, why.into()));
     }
@@ -156,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_certificate_never_counts_again() {
+    fn rejects_older_certificate_generation() {
         let mut state = cluster(1);
         assert_eq!(apply(&mut state, &uses(1, 1, "a")), Ok(()));
         assert_eq!(apply(&mut state, &uses(1, 2, "a")), Ok(()));
@@ -167,14 +166,14 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_signs_when_all_trust_it_and_goes_when_nobody_needs_it() {
+    fn ca_signs_once_trusted_by_all_and_is_dropped_once_unused() {
         let mut state = cluster(2);
         assert_eq!(state.signing(), None);
         apply(&mut state, &uses(1, 0, "a")).expect("said");
         apply(&mut state, &uses(2, 0, "a")).expect("said");
         apply(&mut state, &add("a", "lost")).expect("begun");
         apply(&mut state, &trusts(1, &["a", "lost"])).expect("said");
-        // Not yet trusted by all, so nobody has a certificate of it: another one may take its place.
+        // Not all members trust it yet, so it has issued no certificates and can be replaced.
         apply(&mut state, &add("a", "b")).expect("begun anew");
         apply(&mut state, &trusts(1, &["a", "b"])).expect("said");
         assert_eq!(state.signing(), Some(&record("a")), "2 does not know b");

@@ -1,5 +1,6 @@
-//! The newest answers of each client, so that a write which is sent again is answered again and not applied again. They are part
-//! of the replicated state and of each snapshot, so they stay small.
+//! Write deduplication. The latest responses to each client are cached, so that a retried write
+//! gets the same response and is not applied twice. The cache is part of the replicated state and
+//! of every snapshot, so its size is bounded.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +12,15 @@ use crate::cib;
 use crate::terms::CrmExit;
 use crate::xml::{Element, write::compact};
 
-/// Clients whose last answers are remembered.
+/// Maximum number of clients with cached responses.
 const CLIENTS: usize = 2048;
-/// Answers remembered per client; a retry comes within seconds.
+/// Maximum number of cached responses per client; retries arrive within seconds.
 const ANSWERS: usize = 64;
-/// What an answer says beside its exit status is cut to about this length: the retry learns what became of it all the same.
+/// Approximate size limit of a cached response's details. The exit status is always kept, so a
+/// retry still learns the outcome.
 const ANSWER_BYTES: usize = 16 << 10;
 
-/// The newest answers of each client.
+/// Cache of the latest responses to each client.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Dedup {
     pub(super) clients: BTreeMap<Uuid, Answered>,
@@ -26,10 +28,10 @@ pub(crate) struct Dedup {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Answered {
-    /// Index of its newest write: the client that was silent longest is forgotten first.
+    /// Log index of the client's latest write. The least recently active client is evicted first.
     pub(super) newest: u64,
     pub(super) answers: BTreeMap<u64, Answer>,
-    /// Writes up to this number may have been applied and forgotten.
+    /// Writes up to this sequence number may have been applied and evicted.
     pub(super) floor: u64,
 }
 
@@ -76,7 +78,7 @@ impl Dedup {
         }
     }
 
-    /// The same with all answers cut that an older release has remembered whole.
+    /// Truncates the responses that an older release cached in full.
     pub(super) fn shortened(mut self) -> Self {
         let answers = self.clients.values_mut();
         for answer in answers.flat_map(|client| client.answers.values_mut()) {
@@ -86,7 +88,8 @@ impl Dedup {
     }
 }
 
-/// The same outcome, of a bounded size. Older releases remember more of a refusal; exit status and reason are the same.
+/// Returns the outcome truncated to a bounded size. Older releases cache more of a rejection; the
+/// exit status and reason are the same.
 fn short(outcome: &Outcome) -> Outcome {
     let long = |element: &Element| compact(element).len() > ANSWER_BYTES;
     match outcome {
@@ -126,12 +129,12 @@ fn cut(text: &str) -> String {
     format!("{}...", &text[..end])
 }
 
-/// The first of them, as many as fit.
+/// Returns the leading violations that fit in the size limit.
 fn few(violations: &[cib::Violation]) -> Vec<cib::Violation> {
     let mut bytes = 0;
     let fits = |it: &&cib::Violation| {
         let id = it.id.as_ref().map_or(0, String::len);
-        // What surrounds each when it is written counts, too.
+        // Include the serialization overhead of each violation.
         bytes += 64 + it.element.len() + id + it.problem.len();
         bytes <= ANSWER_BYTES
     };
@@ -154,7 +157,7 @@ mod tests {
     use crate::cib::Command;
     use crate::terms::Term;
 
-    /// What a client is told, and what it is told when it asks again.
+    /// Returns the response to a write, the response to its retry, and the cache size.
     fn twice(command: Command) -> (Answer, Answer, usize) {
         let (mut state, mut dedup) = (State::default(), Dedup::default());
         let write = ClientWrite::cib(Uuid::from_u128(1), 1, command);
@@ -166,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_remembered_without_what_was_refused() {
+    fn cached_rejection_omits_the_rejected_xml() {
         let long = "x".repeat(1 << 20);
         let there = Element::new("nodes").with("description", &long);
         let (first, again, kept) = twice(Command::create("configuration", there));
@@ -177,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_violations_the_first_are_remembered() {
+    fn caches_only_the_first_of_many_violations() {
         let mut resources = Element::new("resources");
         for number in 0..5_000 {
             resources.push(Element::new("nonsense").with("id", format!("n{number}")));
@@ -194,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn short_refusals_are_remembered_whole() {
+    fn short_rejections_are_cached_in_full() {
         let there = Element::new("nodes");
         let (first, again, _) = twice(Command::create("configuration", there));
         assert_eq!(first, again);

@@ -1,4 +1,4 @@
-//! How far this node's disk is with the log: what is on it for good, and whether it gets anything done.
+//! Disk progress of the Raft log: which entries are durable, and whether writes are stalled.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use tokio::sync::watch;
 
 use crate::clock::Mono;
 
-/// What all who ask see of it.
+/// Shared handle to the disk progress.
 #[derive(Clone)]
 pub(crate) struct Disk {
     now: Arc<watch::Sender<Now>>,
@@ -14,16 +14,16 @@ pub(crate) struct Disk {
 
 #[derive(Default)]
 struct Now {
-    /// Entries up to here are on it.
+    /// Index of the last durable entry.
     durable: Option<u64>,
-    /// Since when something is being written and nothing gets done.
+    /// Time since which a write has been pending without progress.
     busy_since: Option<Mono>,
-    /// Why a write failed that was reported back already.
+    /// Error of a failed write that was already reported as successful.
     failed: Option<String>,
 }
 
 impl Disk {
-    /// One with entries up to this index.
+    /// Creates a tracker with entries durable up to this index.
     pub(super) fn new(durable: Option<u64>) -> Self {
         let now = Now {
             durable,
@@ -34,35 +34,36 @@ impl Disk {
         }
     }
 
-    /// Entries up to here are on it.
+    /// Returns the index of the last durable entry.
     pub(crate) fn durable(&self) -> Option<u64> {
         self.now.borrow().durable
     }
 
-    /// Completes when the entry with this index is on it.
+    /// Waits until the entry with this index is durable.
     pub(crate) async fn holds(&self, index: u64) {
         let mut now = self.now.subscribe();
-        // The sender lives as long as this.
+        // The sender lives as long as `self`.
         let _ = now.wait_for(|now| now.durable >= Some(index)).await;
     }
 
-    /// For how long it has been busy without getting anything done, in milliseconds.
+    /// Returns how long writes have been pending without progress, in milliseconds.
     pub(crate) fn busy_ms(&self, now: Mono) -> u64 {
         self.now.borrow().busy_since.map_or(0, |at| now.since(at))
     }
 
-    /// Why a write has failed about which openraft has heard otherwise.
+    /// Returns the error of a failed write that was reported to openraft as successful.
     pub(super) fn failure(&self) -> Option<String> {
         self.now.borrow().failed.clone()
     }
 
-    /// Completes when a write has failed about which openraft has heard otherwise. The next thing that it appends is refused.
+    /// Waits for the failure of a write that was reported to openraft as successful. openraft's
+    /// next append is then rejected.
     pub(crate) async fn failed(&self) {
         let mut now = self.now.subscribe();
         let _ = now.wait_for(|now| now.failed.is_some()).await;
     }
 
-    /// Something is given to it. Nobody waits for that.
+    /// Records the start of a write, without waking any watchers.
     pub(super) fn begins(&self) {
         self.now.send_if_modified(|now| {
             now.busy_since.get_or_insert(Mono::now());
@@ -70,7 +71,7 @@ impl Disk {
         });
     }
 
-    /// Entries up to `last` are on it; `newest` is the last one that it was given.
+    /// Records that entries up to `last` are durable. `newest` is the last entry submitted.
     pub(super) fn wrote(&self, last: u64, newest: Option<u64>) {
         self.now.send_modify(|now| {
             now.durable = now.durable.max(Some(last));
@@ -78,17 +79,18 @@ impl Disk {
         });
     }
 
-    /// A write failed, and openraft has been told that it went well.
+    /// Records the failure of a write that was reported to openraft as successful.
     pub(super) fn failed_untold(&self, why: String) {
         self.now.send_modify(|now| now.failed = Some(why));
     }
 
-    /// It was written otherwise: the log ends here.
+    /// Records that the log was written by another path and now ends at this index.
     pub(super) fn ends_at(&self, index: u64) {
         self.now.send_modify(|now| now.durable = Some(index));
     }
 
-    /// Entries from here on are gone, and whatever was on its way before has told of itself.
+    /// Records a truncation from this index on. All earlier pending writes have reported their
+    /// result.
     pub(super) fn ends_before(&self, index: u64) {
         self.now.send_modify(|now| {
             now.durable = now.durable.min(index.checked_sub(1));

@@ -1,5 +1,5 @@
-//! The tasks that keep a node's part in raft going: heartbeats and elections, the published leadership,
-//! and the leader's care for who votes.
+//! Background tasks of a Raft node: heartbeats and elections, publishing leadership, and the
+//! leader's reconciliation of voters.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use super::vocab::{ClientWrite, ClusterChange, Error, Leadership, Member, Member
 use crate::clock::{self, Mono};
 use crate::terms::{NodeId, Term};
 
-/// The leader looks at members and voters this often while they differ.
+/// Interval at which the leader reconciles voters with members while they differ.
 const MEMBERS: Duration = Duration::from_millis(200);
 
-/// Heartbeats, elections, leadership. Ends when raft stops.
+/// Runs heartbeats and elections and publishes leadership, until Raft stops.
 pub(super) async fn run(inner: Arc<Inner>) {
     let (mut metrics, mut number) = (inner.core().metrics(), inner.cores.number());
     let mut stop = inner.stop.subscribe();
@@ -35,14 +35,14 @@ pub(super) async fn run(inner: Arc<Inner>) {
         let step = if inner.two_node.open() {
             election.step(now, inner.view())
         } else {
-            // Neither heard nor asked, it neither leads nor votes.
+            // Raft traffic is blocked, so this node neither leads nor votes.
             Step::Wait(now.plus(inner.config.timing.heartbeat_ms))
         };
         inner.publish_leadership();
         let wake = match step {
             Step::Wait(at) => at,
             Step::Heartbeat(next) => {
-                // If raft has stopped, its metrics say so below.
+                // If Raft has stopped, the metrics check below detects it.
                 let _ = inner.core().trigger().heartbeat().await;
                 next
             }
@@ -84,7 +84,8 @@ pub(super) async fn run(inner: Arc<Inner>) {
     }
 }
 
-/// A write of the leader failed that openraft takes for written: it hears of that when it writes the next one.
+/// Stops Raft after the failure of a leader write that openraft considers written. openraft sees
+/// the error only on its next write, so this triggers one.
 pub(super) async fn end_with_the_disk(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     let failed = tokio::select! {
@@ -92,14 +93,15 @@ pub(super) async fn end_with_the_disk(inner: Arc<Inner>) {
         _ = stop.wait_for(|stop| *stop) => false,
     };
     if failed {
-        // An entry that is refused ends a leader, a vote any other node. If raft has stopped meanwhile, that is what was wanted.
+        // A rejected entry stops a leader, and a rejected vote stops any other node. Errors are
+        // ignored: they mean that Raft has already stopped.
         let _ = inner.core().client_write(Request(Vec::new())).await;
         let _ = inner.core().trigger().elect().await;
     }
 }
 
-/// Says once that the disk hangs, and once that it does not any more: a leader whose disk gets nothing done for a lease says
-/// nothing to others (`network.rs`), and somebody else leads.
+/// Logs once when the disk stalls and once when it recovers. A leader whose disk makes no progress
+/// for one lease period stops sending (`network.rs`), so another node takes over.
 pub(super) async fn name_a_hanging_disk(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     let patience_ms = inner.config.timing.lease_ms;
@@ -126,7 +128,8 @@ pub(super) async fn name_a_hanging_disk(inner: Arc<Inner>) {
     }
 }
 
-/// The leader makes raft's voters follow the members. Every node keeps the transport informed.
+/// On the leader, reconciles Raft's voters with the members. On every node, passes member changes
+/// to the transport.
 pub(super) async fn keep_members(inner: Arc<Inner>) {
     let mut state = inner.machine.state();
     let mut leadership = inner.leadership.subscribe();
@@ -197,18 +200,19 @@ impl Inner {
         *self.promised.lock().expect("no panic while held") = Some((to, Mono::now()));
     }
 
-    /// When this node last promised its vote, if it was to one of these.
+    /// Returns when this node last granted a pre-vote, if the recipient matches `to`.
     fn promised(&self, to: impl Fn(NodeId) -> bool) -> Option<Mono> {
         let promised = *self.promised.lock().expect("no panic while held");
         promised.filter(|(id, _)| to(*id)).map(|(_, at)| at)
     }
 
-    /// When a majority last followed this node, while it leads.
+    /// Returns when a majority last acknowledged this node, if it is the leader.
     pub(super) fn acked(&self) -> Option<Mono> {
         self.acked_in(&self.metrics())
     }
 
-    /// A copy: whoever holds a `borrow` of a watch and borrows again waits for ever behind its writer.
+    /// Returns a copy of the metrics. Borrowing a watch channel twice deadlocks behind a waiting
+    /// writer.
     pub(super) fn metrics(&self) -> Metrics {
         self.core().metrics().borrow().clone()
     }
@@ -222,8 +226,9 @@ impl Inner {
             .majority(self.me, metrics.current_term, joint, Mono::now())
     }
 
-    /// This node leads for the rest of the daemon only when a majority has accepted an entry of its own
-    /// term and still answers: whatever was committed before is then applied here, too.
+    /// Publishes leadership to the rest of the daemon. This node counts as leader only once a
+    /// majority has accepted an entry of its term and still responds: all earlier committed entries
+    /// are then applied locally.
     fn publish_leadership(&self) {
         let metrics = self.metrics();
         let view = self.view_quiet(&metrics);
@@ -241,7 +246,7 @@ impl Inner {
         });
     }
 
-    /// No leader was heard for much longer than an election takes to begin.
+    /// Returns whether no leader has been heard for much longer than the election timeout.
     fn view_quiet(&self, metrics: &Metrics) -> bool {
         let timing = self.config.timing;
         let heard = Mono(self.heard.load(Ordering::Relaxed));
@@ -262,7 +267,7 @@ impl Inner {
             && Mono::now() >= Mono(self.resigned_until.load(Ordering::Relaxed))
     }
 
-    /// Is there a member that should vote and does not yet?
+    /// Returns whether the voting members differ from Raft's current voters.
     fn waits_for_voters(&self, members: &std::collections::BTreeMap<NodeId, Member>) -> bool {
         let metrics = self.metrics();
         let voters: BTreeSet<NodeId> = metrics.membership_config.membership().voter_ids().collect();
@@ -278,7 +283,7 @@ impl Inner {
         }
     }
 
-    /// Asks the other voters; true once a majority, with this node, would vote for it.
+    /// Runs a pre-vote. Returns true once a majority, including this node, would vote for it.
     async fn agreed(&self) -> bool {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
@@ -340,11 +345,11 @@ impl Inner {
         yes
     }
 
-    /// The leader asked this node to take over, and is silent from now on.
+    /// Handles a leadership transfer to this node. The old leader has stopped sending heartbeats.
     pub(super) async fn take_over(&self) {
         let timing = self.config.timing;
         let heard = Mono(self.heard.load(Ordering::Relaxed));
-        // Nobody votes for anyone else before the old leader's lease has run out.
+        // No node votes for another candidate before the old leader's lease expires.
         sleep(heard.plus(timing.lease_ms + 10).wait_from(Mono::now())).await;
         for _ in 0..10 {
             if self.agreed().await {
@@ -413,7 +418,7 @@ impl Inner {
         })
     }
 
-    /// The first write of a new cluster.
+    /// Bootstraps a new cluster with its first write.
     async fn found(self: Arc<Self>) {
         let config = &self.config;
         let change = ClusterChange::Found {

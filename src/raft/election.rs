@@ -1,60 +1,61 @@
-//! When to be heard, and when to stand for election. openraft 0.9 has its own timers, but no question
-//! before an election: a node that merely lost its own cable would raise the term for ever and depose a
-//! healthy leader on its return. So its timers are off, and this machine decides.
+//! Heartbeat and election timers with pre-vote. openraft 0.9 has no pre-vote: a disconnected node
+//! would raise its term indefinitely and depose a healthy leader on its return. Its timers are
+//! therefore disabled and replaced by this state machine.
 //!
-//! Where leaders come and go because machines starve, each election makes it worse. So a node that has begun several
-//! terms lately has more patience, with silence as with votes that don't come.
+//! When leadership flaps because nodes are overloaded, each election makes it worse. A node that
+//! has recently started several terms therefore backs off, in both its election timeout and its
+//! retry interval.
 
 use crate::clock::Mono;
 
 use super::vocab::Timing;
 
-/// So many elections of a node cost it no patience: a machine that fails, and its successor.
+/// Number of elections before backoff starts: enough for a failed leader and its successor.
 const FREE: u64 = 3;
-/// One election is forgotten after so many leases without another one: half a minute.
+/// Number of lease periods without an election after which the count drops by one: 30 seconds.
 const CALM: u64 = 100;
 
-/// What a node knows about itself when it asks what to do.
+/// The node's Raft state, as input to the election timers.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct View {
-    /// It leads, in openraft's eyes.
+    /// Whether openraft considers this node the leader.
     pub(crate) leading: bool,
-    /// It may vote.
+    /// Whether this node is a voter.
     pub(crate) voter: bool,
-    /// Nobody else may.
+    /// Whether there is only one voter.
     pub(crate) alone: bool,
-    /// How many voters (without the leader) come before it.
+    /// Number of voters ordered before this node, excluding the leader.
     pub(crate) rank: u64,
-    /// When a leader was last heard, or another node was last promised a vote.
+    /// When a leader was last heard, or a pre-vote was last granted to another node.
     pub(crate) heard: Mono,
-    /// Until then it leaves the field to others.
+    /// Time until which this node neither leads nor campaigns.
     pub(crate) resigned_until: Mono,
 }
 
-/// What to do.
+/// The next action of the election timers.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Step {
-    /// Send heartbeats, and ask again at this time.
+    /// Send heartbeats, and step again at this time.
     Heartbeat(Mono),
-    /// Ask the others whether they would vote for this node.
+    /// Run a pre-vote.
     Ask,
-    /// Stand for election without asking.
+    /// Start an election without a pre-vote.
     Elect,
-    /// Nothing before this time.
+    /// Wait until this time.
     Wait(Mono),
 }
 
-/// The machine.
+/// State machine of the heartbeat and election timers.
 #[derive(Debug)]
 pub(crate) struct Election {
     timing: Timing,
-    /// When it last asked or stood for election.
+    /// Time of the last pre-vote or election.
     tried: Option<Mono>,
-    /// Grows with each attempt; mixed into the pause so that two candidates do not stay in step.
+    /// Attempt counter, mixed into the jitter so that two candidates do not stay in lockstep.
     attempts: u64,
     seed: u64,
     beat: Mono,
-    /// Terms that this node began lately, and when it last began one, or forgot one.
+    /// Number of terms that this node started recently, and when that number last changed.
     stood: (u64, Mono),
 }
 
@@ -70,12 +71,12 @@ impl Election {
         }
     }
 
-    /// This node begins a new term.
+    /// Records that this node is starting a new term.
     pub(crate) fn stands(&mut self, now: Mono) {
         self.stood = (self.stood.0 + 1, now);
     }
 
-    /// By how much everything takes longer.
+    /// Returns the backoff factor for timeouts.
     fn patience(&mut self, now: Mono) -> u64 {
         let (count, since) = self.stood;
         if count > 0 && now.since(since) >= CALM * self.timing.lease_ms {
@@ -88,7 +89,7 @@ impl Election {
         }
     }
 
-    /// The next step at `now`.
+    /// Returns the next step at `now`.
     pub(crate) fn step(&mut self, now: Mono, view: View) -> Step {
         if view.leading {
             (self.tried, self.attempts) = (None, 0);
@@ -126,7 +127,7 @@ impl Election {
         if view.alone { Step::Elect } else { Step::Ask }
     }
 
-    /// A different pause for each attempt of each node, below three staggers.
+    /// Returns the jitter for this node and attempt, less than three stagger intervals.
     fn pause(&self) -> u64 {
         let mixed = (self.seed ^ self.attempts.wrapping_mul(0x9E37_79B9_7F4A_7C15))
             .wrapping_mul(0xD134_2543_DE82_EF95);
@@ -134,9 +135,9 @@ impl Election {
     }
 }
 
-/// Would this node vote for one that asks? It only would if it hears no leader either, and has promised
-/// nobody else (nor itself) anything for a moment: else the second voter to notice would depose the
-/// leader that the first one has just become.
+/// Returns whether to grant a pre-vote. It is granted only if this node hears no leader either, and
+/// has not recently granted one to another node or itself. Otherwise the second voter to time out
+/// would depose the first, which has just become leader.
 pub(crate) fn would_vote(
     timing: &Timing,
     now: Mono,
@@ -169,7 +170,7 @@ mod tests {
     };
 
     #[test]
-    fn silence_leads_to_a_question_then_to_pauses_of_different_length() {
+    fn election_timeout_starts_pre_vote_with_jittered_retries() {
         let mut election = Election::new(Timing::default(), 7);
         assert_eq!(election.step(Mono(1100), VIEW), Step::Wait(Mono(1410)));
         assert_eq!(election.step(Mono(1410), VIEW), Step::Ask);
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn who_elects_again_and_again_takes_more_time_until_it_is_calm() {
+    fn repeated_elections_back_off_until_stable() {
         let timing = Timing::default();
         let mut election = Election::new(timing, 7);
         let patience = |election: &mut Election, heard: Mono| {
@@ -217,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_is_heard_until_it_resigns_and_a_learner_never_stands() {
+    fn leader_sends_heartbeats_until_it_resigns_and_learner_never_campaigns() {
         let mut election = Election::new(Timing::default(), 7);
         let leading = View {
             leading: true,
@@ -244,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_votes_while_a_leader_is_heard_or_for_a_shorter_log() {
+    fn denies_pre_vote_with_a_live_leader_or_a_shorter_log() {
         let timing = Timing::default();
         let ask = |now, view, acked, theirs| {
             would_vote(

@@ -1,4 +1,5 @@
-//! What a change of the cluster would come to, without writing it: whoever may not fill the log gets no further than this.
+//! Dry run of a cluster change. It writes nothing, so a caller that must not fill the log can be
+//! rejected here.
 
 use uuid::Uuid;
 
@@ -7,7 +8,7 @@ use super::state::{State, apply};
 use super::vocab::{ClientWrite, ClusterChange, Outcome};
 
 impl State {
-    /// What applying this change to this state answers.
+    /// Returns the outcome that applying `change` to this state would have.
     pub fn foresee(&self, change: &ClusterChange) -> Outcome {
         let mut state = self.clone();
         let write = ClientWrite::cluster(Uuid::nil(), 1, change.clone());

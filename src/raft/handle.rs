@@ -1,4 +1,5 @@
-//! The rest of the daemon's hold on raft: write, read, listen, change members, hand over.
+//! The daemon's handle to Raft: writes, reads, subscriptions, membership changes and leadership
+//! transfer.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -32,48 +33,49 @@ use crate::clock::Mono;
 use crate::counts;
 use crate::terms::{NodeId, NodeName, Term};
 
-/// A single write may have this many bytes (JSON, XML inside).
+/// Maximum size of a single write, in bytes of JSON with embedded XML.
 const WRITE_BYTES: usize = 32 << 20;
-/// What another node that has taken a write may put around it.
+/// Maximum overhead that another node adds when it forwards a write.
 const AROUND_BYTES: usize = 1 << 10;
-/// Writes that wait for the leader's next entry; a writer waits when it is full.
+/// Capacity of the queue of writes for the leader's next entry. Writers block when it is full.
 const QUEUE: usize = 1024;
-/// Writes that share an entry: so many, and no more bytes, or it would reach nobody.
+/// Maximum number of writes and bytes per log entry. A larger entry could not be replicated.
 const BATCH: usize = 128;
 const BATCH_BYTES: usize = 8 << 20;
-/// One attempt to reach the leader; then it is asked again, or the next one.
+/// Timeout of one attempt to reach the leader, before retrying with the same or a new leader.
 const ATTEMPT: Duration = Duration::from_secs(2);
-/// A long write may take longer: a slow network carries so much.
+/// Lowest assumed network throughput; extends the timeout for large writes.
 const SLOWEST_BYTES_PER_MS: u64 = 1000;
-/// How long a leader that hands over stays silent if nobody takes over.
+/// How long a leader suspends heartbeats during a leadership transfer if no node takes over.
 pub(super) const RESIGN_MS: u64 = 3000;
-/// A snapshot must be sent and installed within this time.
+/// Timeout for sending and installing a snapshot.
 const SNAPSHOT_MS: u64 = 60_000;
-/// Entries kept behind a snapshot, so that a follower that was away for a moment needs no snapshot.
+/// Number of entries kept before a snapshot, so that a briefly absent follower can catch up from
+/// the log.
 const KEEP: u64 = 500;
 
-/// What raft needs to know at start.
+/// Startup configuration of Raft.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// The node's data directory.
     pub dir: PathBuf,
-    /// Whose data it must hold.
+    /// The identity that the data directory must have.
     pub identity: Identity,
-    /// The cluster's name, used when the cluster is founded.
+    /// The cluster name, used at bootstrap.
     pub cluster_name: String,
-    /// This node as a member, used when the cluster is founded.
+    /// This node's name, used at bootstrap.
     pub name: NodeName,
-    /// Where it listens, likewise.
+    /// This node's listen addresses, used at bootstrap.
     pub addresses: Vec<std::net::SocketAddr>,
-    /// SHA-256 of its public key, likewise.
+    /// SHA-256 of this node's public key, used at bootstrap.
     pub key: String,
-    /// How long is long.
+    /// Timeouts and intervals.
     pub timing: Timing,
-    /// A snapshot is made after so many entries.
+    /// Number of entries between snapshots.
     pub snapshot_every: u64,
 }
 
-/// The handle. Clones share everything.
+/// Handle to the local Raft node. Clones share all state.
 #[derive(Clone)]
 pub struct Raft {
     pub(super) inner: Arc<Inner>,
@@ -84,7 +86,7 @@ pub(super) struct Inner {
     pub(super) config: Config,
     pub(super) cores: Cores,
     pub(super) two_node: TwoNode,
-    /// The transport without its gate: what two nodes say to each other while raft must not.
+    /// The ungated transport, for two-node protocol messages while Raft traffic is blocked.
     pub(super) wire: Arc<dyn Transport>,
     pub(super) lines: Lines,
     pub(super) log: Log,
@@ -98,7 +100,7 @@ pub(super) struct Inner {
     pub(super) batch: mpsc::Sender<Waiting>,
     /// When a leader was last heard.
     pub(super) heard: AtomicU64,
-    /// Whom this node last promised its vote (perhaps itself), and when.
+    /// The node to which this node last granted a vote or pre-vote (possibly itself), and when.
     pub(super) promised: Mutex<Option<(NodeId, Mono)>>,
     pub(super) acks: Acks,
     pub(super) resigned_until: AtomicU64,
@@ -106,7 +108,7 @@ pub(super) struct Inner {
     pub(super) spoken: Spoken,
     /// Why this node's log contradicts the leader's, once that has been detected.
     pub(super) diverged: OnceLock<String>,
-    /// It has been said that a snapshot can't be taken.
+    /// Whether a rejected snapshot has already been logged.
     refused_snapshot: AtomicBool,
 }
 
@@ -116,21 +118,21 @@ pub(super) struct Waiting {
     done: oneshot::Sender<Submitted>,
 }
 
-/// What became of a write that was given to this node as leader.
+/// Result of submitting a write to this node as leader.
 pub(super) enum Submitted {
     Answered(Answer),
-    /// Not taken; perhaps this node knows better.
+    /// The write was not accepted. Carries a hint at the current leader, if known.
     NotLeader(Option<NodeId>),
-    /// Taken, but then leadership was lost: it may still be applied.
+    /// The write was accepted, but leadership was then lost. It may still be applied.
     Lost,
     Stopped(String),
 }
 
 impl Raft {
-    /// Opens the data directory, checks it, and takes part in the cluster.
+    /// Opens and verifies the data directory, then starts Raft.
     ///
     /// # Errors
-    /// Names the damaged or foreign file.
+    /// Names the file that is corrupt or belongs to another node.
     pub async fn start(config: Config, transport: Arc<dyn Transport>) -> Result<Self, Error> {
         let identity = config.identity;
         let me = identity.node;
@@ -210,27 +212,28 @@ impl Raft {
         Ok(raft)
     }
 
-    /// For how long this node's disk has got nothing done of what it was given, in milliseconds; 0 when it rests.
+    /// Returns how long disk writes have been pending without progress, in milliseconds; 0 when
+    /// idle.
     pub fn disk_busy_ms(&self) -> u64 {
         self.inner.log.disk().busy_ms(Mono::now())
     }
 
-    /// This node.
+    /// Returns this node's id.
     pub fn node(&self) -> NodeId {
         self.inner.me
     }
 
-    /// Writes and waits until the write is applied. Tried again over changes of leader until the
-    /// deadline; applied once, however often it is tried.
+    /// Submits a write and waits until it is applied. Retries across leader changes until the
+    /// deadline; the write is applied at most once.
     ///
     /// # Errors
-    /// `NoLeader`: certainly not written. `Unknown`: perhaps written.
+    /// `NoLeader`: the write was definitely not applied. `Unknown`: it may have been applied.
     pub async fn write(&self, write: ClientWrite) -> Result<Answer, Error> {
         let deadline = self.inner.deadline();
         self.write_until(write, deadline).await
     }
 
-    /// Writes a CIB command in the name of this daemon.
+    /// Writes a CIB command with this daemon as the client.
     ///
     /// # Errors
     /// As for [`Self::write`].
@@ -239,7 +242,8 @@ impl Raft {
         self.write(ClientWrite::cib(client, seq, command)).await
     }
 
-    /// The same for who coordinates in a term: what of it arrives in a later one is refused.
+    /// Writes a CIB command for the coordinator of `term`. The write is rejected if it arrives in a
+    /// later term.
     ///
     /// # Errors
     /// As for [`Self::write`].
@@ -249,7 +253,7 @@ impl Raft {
             .await
     }
 
-    /// Changes the cluster itself, in the name of this daemon.
+    /// Writes a cluster change with this daemon as the client.
     ///
     /// # Errors
     /// As for [`Self::write`].
@@ -258,7 +262,7 @@ impl Raft {
         self.write(ClientWrite::cluster(client, seq, change)).await
     }
 
-    /// A fresh identity for one write of this daemon.
+    /// Returns the client id and a new sequence number for a write by this daemon.
     pub fn next_write(&self) -> (Uuid, u64) {
         self.inner.next_write()
     }
@@ -282,8 +286,8 @@ impl Raft {
                     None => std::future::pending().await,
                 }
             };
-            // A change of leader ends an attempt: the old one may never answer. What this node has in its own log is not
-            // said twice as long as it leads.
+            // A leader change ends the attempt, since the old leader may never respond. A write in
+            // this node's own log is not resubmitted while this node is the leader.
             leadership.borrow_and_update();
             let end = match leader {
                 Some(leader) if leader == inner.me => deadline,
@@ -318,10 +322,10 @@ impl Raft {
         }
     }
 
-    /// The state, not older than the moment of the call, whichever node is asked.
+    /// Linearizable read on any node: returns a state that is at least as recent as the call.
     ///
     /// # Errors
-    /// `NoLeader` when no majority confirmed it in time.
+    /// `NoLeader` if no majority confirmed the read in time.
     pub async fn barrier(&self) -> Result<Arc<State>, Error> {
         let inner = &self.inner;
         let deadline = inner.deadline();
@@ -362,47 +366,48 @@ impl Raft {
         }
     }
 
-    /// The newest state that this node has applied; it may be behind.
+    /// Returns the latest state applied on this node, which may be stale.
     pub fn local(&self) -> Arc<State> {
         Arc::clone(&self.inner.state.borrow())
     }
 
-    /// Wakes whenever [`Self::local`] changes.
+    /// Returns a receiver that is notified whenever [`Self::local`] changes.
     pub fn watch(&self) -> watch::Receiver<Arc<State>> {
         self.inner.machine.state()
     }
 
-    /// Every change from now on, in order.
+    /// Subscribes to all future changes, in order.
     pub fn subscribe(&self) -> Changes {
         Changes {
             changes: self.inner.machine.changes(),
         }
     }
 
-    /// Who leads.
+    /// Returns a receiver for the current leadership.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.subscribe()
     }
 
-    /// The newest term, raised before a vote for it is on disk or answered: orders of older terms are
-    /// void from that moment on.
+    /// Returns the highest known term. It is raised before a vote in that term is persisted or
+    /// sent; commands from older terms are rejected from then on.
     pub fn highest_term(&self) -> Arc<AtomicU64> {
         self.inner.log.highest_term()
     }
 
-    /// Where the newest list of voters stands in the log of this node (term and index of its entry), known before the entry
-    /// is acknowledged; zeros when it came with a snapshot or was there at the start.
+    /// Returns the term and index of the latest membership entry in this node's log, updated before
+    /// the entry is acknowledged. Both are zero if the membership came from a snapshot or was
+    /// present at startup.
     pub fn newest_voters(&self) -> Arc<std::sync::Mutex<(u64, u64)>> {
         self.inner.log.newest_voters()
     }
 
-    /// Whose majority counts: one set of voters, or two while members change.
+    /// Returns the voter sets: one, or two during a joint configuration.
     pub fn voters(&self) -> Vec<std::collections::BTreeSet<NodeId>> {
         self.voters_and_place().0
     }
 
-    /// The same, and where this stands in the log: term and index of its entry. Each change of members is a new entry, also one
-    /// after which the same nodes vote.
+    /// Returns the voter sets with the term and index of their log entry. Every membership change
+    /// is a new entry, even if the voters stay the same.
     pub fn voters_and_place(&self) -> (Vec<std::collections::BTreeSet<NodeId>>, (u64, u64)) {
         let metrics = self.inner.core().metrics().borrow().clone();
         let stored = &metrics.membership_config;
@@ -411,23 +416,24 @@ impl Raft {
         (stored.membership().get_joint_config().clone(), place)
     }
 
-    /// How long ago a majority last answered this leader; none when it does not lead.
+    /// Returns the time since a majority last acknowledged this leader, or `None` if this node is
+    /// not the leader.
     pub fn quorum_age_ms(&self) -> Option<u64> {
         self.inner.acked().map(|at| Mono::now().since(at))
     }
 
-    /// When this node last heard who leads.
+    /// Returns when this node last heard from the leader.
     pub fn leader_heard(&self) -> Mono {
         Mono(self.inner.heard.load(Ordering::Relaxed))
     }
 
-    /// Has this node been taken out of the cluster, as far as it knows?
+    /// Returns whether this node has been removed from the cluster, according to its local state.
     pub fn removed(&self) -> bool {
         self.local().was_removed(self.inner.me)
     }
 
-    /// Hands leadership to `to`, or to the voter that is closest. Returns once someone else leads, or
-    /// refuses when nobody took over in time; then this node goes on leading.
+    /// Transfers leadership to `to`, or to the most up-to-date voter. Returns once another node
+    /// leads. If none takes over in time, fails, and this node remains the leader.
     ///
     /// # Errors
     /// `Refused` with the reason.
@@ -435,8 +441,8 @@ impl Raft {
         Arc::clone(&self.inner).step_down(to).await
     }
 
-    /// The node that raft follows now has a message: what a peer's [`Transport::raft`] sent. `from` is
-    /// the node to which the peer's certificate belongs.
+    /// Handles a message sent by a peer's [`Transport::raft`] and returns the reply. `from` is the
+    /// node that the peer's certificate identifies.
     pub async fn receive(&self, from: NodeId, bytes: &[u8]) -> Vec<u8> {
         let (reply, form) = match decode::<Message>(bytes) {
             Ok((message, raw, form)) => {
@@ -448,11 +454,11 @@ impl Raft {
                 (Reply::Refused(why), Form::Json)
             }
         };
-        // Who asks in a form understands it.
+        // Reply in the encoding of the request, which the sender must support.
         encode(form, &reply, &[])
     }
 
-    /// Completes when raft has stopped by itself after an error that it cannot survive, with the reason.
+    /// Waits until Raft stops on a fatal error, and returns the reason.
     pub fn stopped(&self) -> impl Future<Output = String> + Send + use<> {
         let inner = Arc::clone(&self.inner);
         async move {
@@ -467,14 +473,14 @@ impl Raft {
         }
     }
 
-    /// Stops and closes the files. Does not hand over leadership; see [`Self::step_down`].
+    /// Stops Raft and closes its files. Does not transfer leadership; see [`Self::step_down`].
     pub async fn shutdown(&self) {
         self.inner.stop.send_replace(true);
         if let Err(e) = self.inner.core().shutdown().await {
             tracing::warn!("raft did not stop cleanly: {e}");
         }
         let store = self.inner.store.clone();
-        // Joining the writer's thread blocks.
+        // Joining the writer thread blocks.
         if tokio::task::spawn_blocking(move || store.close())
             .await
             .is_err()
@@ -484,14 +490,14 @@ impl Raft {
     }
 }
 
-/// Changes as they are applied here.
+/// Stream of the changes applied on this node.
 pub struct Changes {
     changes: broadcast::Receiver<Arc<Change>>,
 }
 
 impl Changes {
-    /// The next change. `Err(n)`: this subscriber was too slow and has missed `n` of them; it must look
-    /// at the whole state again. `Ok(None)`: raft has stopped.
+    /// Returns the next change, or `Ok(None)` once Raft has stopped. `Err(n)` means that this
+    /// subscriber lagged and missed `n` changes; it must reread the whole state.
     ///
     /// # Errors
     /// The number of missed changes.
@@ -508,8 +514,9 @@ pub(super) fn core_config(config: &Config) -> Result<openraft::Config, Error> {
     let timing = config.timing;
     let core = openraft::Config {
         cluster_name: config.cluster_name.clone(),
-        // Heartbeats and elections are ours (`election.rs`). What remains: the first value bounds one
-        // message to a follower, the last one is the time for which a voter stays with its leader.
+        // Heartbeats and elections are driven by `election.rs`. Here, the first value is the
+        // timeout of one message to a follower, and the last is how long a voter stays loyal to its
+        // leader.
         heartbeat_interval: timing.lease_ms.saturating_sub(50).max(50),
         election_timeout_min: timing.lease_ms.saturating_sub(1),
         election_timeout_max: timing.lease_ms,
@@ -532,17 +539,17 @@ async fn initialized(core: &Core) -> Result<bool, Error> {
         .map_err(|e| Error::Stopped(e.to_string()))
 }
 
-/// Completes when another node leads than `leader`.
+/// Waits until a node other than `leader` is the leader.
 async fn moved_on(leadership: &mut watch::Receiver<Leadership>, leader: Option<NodeId>) {
     let elsewhere = |now: &Leadership| now.leader.is_some() && now.leader != leader;
-    // What it returns is a lock, which must not live on.
+    // The result holds a lock, so drop it immediately.
     let gone = leadership.wait_for(elsewhere).await.is_err();
     if gone {
         std::future::pending::<()>().await;
     }
 }
 
-/// Completes when this core has stopped by itself, with the reason.
+/// Waits until this openraft instance stops, and returns the reason.
 async fn ended(core: &Core) -> String {
     let mut metrics = core.metrics();
     loop {
@@ -573,7 +580,7 @@ impl Inner {
         self.core().metrics().borrow().current_leader
     }
 
-    /// Gives a write to this node's own core.
+    /// Submits a write to the local openraft instance.
     pub(super) async fn submit(&self, write: ClientWrite, bytes: usize) -> Submitted {
         let (done, answer) = oneshot::channel();
         if self
@@ -601,7 +608,8 @@ impl Inner {
         }
     }
 
-    /// Whatever waits becomes one entry: under load, many writes share one wait for the disks.
+    /// Batches queued writes into one log entry, so that under load many writes share one disk
+    /// sync.
     async fn batcher(self: Arc<Self>, mut queue: mpsc::Receiver<Waiting>) {
         let mut stop = self.stop.subscribe();
         let mut waiting: Vec<Waiting> = Vec::new();
@@ -638,7 +646,7 @@ impl Inner {
                 Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
                     answer_all(done, || Submitted::Lost);
                 }
-                // Raft was restarted: the entry is in the log, or not.
+                // Raft was restarted; the entry may or may not be in the log.
                 Err(_) if self.cores.number() != number => {
                     answer_all(done, || Submitted::Lost);
                 }
@@ -650,13 +658,13 @@ impl Inner {
         }
     }
 
-    /// Up to where a reader must have applied the log; none when this node does not lead (any more).
+    /// Returns the index that a reader must have applied, or `None` if this node is not the leader.
     async fn read_index(&self) -> Option<u64> {
         let (read, _) = self.core().get_read_log_id().await.ok()?;
         Some(read.map_or(0, |id| id.index))
     }
 
-    /// `size`: the bytes of all of it.
+    /// Handles a decoded peer message. `size` is the size of the whole message in bytes.
     async fn answer(
         self: &Arc<Self>,
         from: NodeId,
@@ -705,7 +713,7 @@ impl Inner {
                     return Reply::Refused(why);
                 }
                 self.hear();
-                // openraft cuts the log for a snapshot before it has been looked at.
+                // Check first: openraft purges the log for a snapshot before it is validated.
                 if let Err(why) = super::snapshot::check(raw) {
                     if !self.refused_snapshot.swap(true, Ordering::Relaxed) {
                         tracing::error!(
@@ -718,7 +726,7 @@ impl Inner {
                     meta,
                     snapshot: Box::new(std::io::Cursor::new(raw.to_vec())),
                 };
-                // Goes on although the sender may give up: half an installation helps nobody.
+                // Spawned so that the installation completes even if the sender times out.
                 let core = self.core();
                 let installed =
                     tokio::spawn(async move { core.install_full_snapshot(vote, snapshot).await });
@@ -762,7 +770,7 @@ impl Inner {
     }
 }
 
-/// How many of these may share an entry; the first may always be in it.
+/// Returns how many of these writes fit in one entry; always at least one.
 fn fitting(sizes: impl Iterator<Item = usize>) -> usize {
     let mut bytes = 0_usize;
     let fits = |size: &usize| {
@@ -774,7 +782,7 @@ fn fitting(sizes: impl Iterator<Item = usize>) -> usize {
 
 fn answer_all(done: Vec<oneshot::Sender<Submitted>>, mut answer: impl FnMut() -> Submitted) {
     for done in done {
-        // A writer that has gone does not want to know.
+        // The writer may no longer be waiting.
         let _ = done.send(answer());
     }
 }
@@ -784,7 +792,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_writes_share_no_entry() {
+    fn large_writes_are_not_batched() {
         let mib = |sizes: &[usize]| fitting(sizes.iter().map(|size| size << 20));
         assert_eq!(mib(&[1; 128]), 8);
         assert_eq!(mib(&[30, 30, 1]), 1, "one alone is as long as it is");

@@ -1,5 +1,5 @@
-//! Who changed the configuration, when, with which tool, and how. Kept in the replicated state, so that
-//! it survives the compaction of the log; bounded, so that it does not grow for ever.
+//! Configuration history: the user, time, tool and patch of each change. It is part of the
+//! replicated state, so it survives log compaction, and its size is bounded.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,49 +8,49 @@ use serde::{Deserialize, Serialize};
 
 use super::touched::Touched;
 
-/// This many changes are remembered.
+/// Maximum number of changes in the history.
 const ENTRIES: usize = 500;
-/// Of the newest ones, the whole configuration is kept too (for `rollback`), within these bounds.
+/// Limits on the latest entries that also keep the full configuration (for `rollback`).
 const FULL_ENTRIES: usize = 50;
 const FULL_BYTES: usize = 4 << 20;
-/// Patches longer than this are not kept, and older ones only as long as all together stay below the second bound.
+/// Maximum size of one patch, and of all patches together. The oldest patches are dropped first.
 const PATCH_BYTES: usize = 64 << 10;
 const PATCHES_BYTES: usize = 4 << 20;
-/// A longer comment is cut.
+/// Maximum length of a comment; longer ones are truncated.
 const COMMENT_CHARS: usize = 500;
 
-/// One change of the configuration.
+/// One configuration change.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HistoryEntry {
-    /// Counts the changes of this cluster, from 1.
+    /// Sequence number of the change in this cluster, starting at 1.
     pub number: u64,
-    /// Place in the log.
+    /// Log index.
     pub index: u64,
-    /// Seconds since 1970 on the node that asked for it.
+    /// Unix time on the requesting node, in seconds.
     pub time_s: i64,
-    /// That node.
+    /// The requesting node.
     pub node: String,
-    /// The tool.
+    /// The client tool.
     pub client: String,
-    /// The user.
+    /// The user name.
     pub user: String,
-    /// The user's id as the kernel of that node knew it; none for what the cluster did by itself.
+    /// The user id reported by that node's kernel; `None` for changes made by the cluster itself.
     #[serde(default)]
     pub uid: Option<u32>,
-    /// What the user said about it.
+    /// The user's comment.
     pub comment: String,
-    /// Version of the CIB after it, as `ADMIN_EPOCH.EPOCH.NUM_UPDATES`.
+    /// CIB version after the change, as `ADMIN_EPOCH.EPOCH.NUM_UPDATES`.
     pub version: String,
-    /// The objects that it was about.
+    /// The affected objects.
     #[serde(default)]
     pub objects: Vec<Touched>,
-    /// The patch (`<diff>`); none when it is too long.
+    /// The patch (`<diff>`); `None` if it is too large.
     pub patch: Option<Arc<str>>,
-    /// `<configuration>` after the change; none for older entries.
+    /// `<configuration>` after the change; `None` for older entries.
     pub configuration: Option<Arc<str>>,
 }
 
-/// The changes that are remembered, oldest first.
+/// The retained configuration changes, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct History {
     next: u64,
@@ -58,34 +58,34 @@ pub struct History {
 }
 
 impl History {
-    /// As it was, from a snapshot.
+    /// Restores the history from a snapshot.
     pub(super) fn restored(next: u64, entries: Vec<HistoryEntry>) -> Self {
         let entries = entries.into_iter().map(Arc::new).collect();
         Self { next, entries }
     }
 
-    /// Oldest first.
+    /// Returns the entries, oldest first.
     pub fn entries(&self) -> impl DoubleEndedIterator<Item = &Arc<HistoryEntry>> {
         self.entries.iter()
     }
 
-    /// The change with this number, if it is still remembered.
+    /// Returns the change with this number, if it is still retained.
     pub fn get(&self, number: u64) -> Option<&Arc<HistoryEntry>> {
         self.entries.iter().find(|entry| entry.number == number)
     }
 
-    /// The newest change that added this object or changed it.
+    /// Returns the latest change that added or modified this object.
     pub fn newest_about(&self, id: &str) -> Option<&Arc<HistoryEntry>> {
         let about = |entry: &&Arc<HistoryEntry>| entry.objects.iter().any(|it| it.id == id);
         self.entries.iter().rev().find(about)
     }
 
-    /// The number that the newest change has; 0 before the first.
+    /// Returns the number of the latest change, or 0 if there is none.
     pub fn newest(&self) -> u64 {
         self.next
     }
 
-    /// Adds a change and gives it its number; forgets what is beyond the bounds.
+    /// Adds and numbers a change, then drops whatever exceeds the limits.
     pub(crate) fn add(&mut self, mut entry: HistoryEntry) {
         self.next += 1;
         entry.number = self.next;
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_are_kept_and_fewer_with_their_configuration() {
+    fn keeps_latest_entries_and_fewer_full_configurations() {
         let mut history = History::default();
         for _ in 0..ENTRIES + 7 {
             history.add(entry(10));

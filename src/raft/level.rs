@@ -1,14 +1,16 @@
-//! The level says what all members understand: which words a log entry may hold, what applying one does, and in which form
-//! nodes write and speak. It is part of the replicated state, so that old and new releases work in one cluster for as long as
-//! one likes, and come to the same state.
+//! The cluster level is the protocol version that all members support. It determines what a log
+//! entry may contain, how it is applied, and the encoding on disk and on the wire. It is part of
+//! the replicated state, so old and new releases can run in one cluster indefinitely and reach the
+//! same state.
 //!
 //! ```text
-//!   a node is upgraded:   it says so to the others,   once all members have,       from that entry on
-//!                         and goes on as before       the leader writes `Raise`    everybody uses it
+//!   upgrade:   each node announces its level   once all have, the      all nodes use the new
+//!              and keeps using the old one     leader writes `Raise`   level from that entry on
 //! ```
 //!
-//! It never falls: an older release would not understand what is written since. Who wants a way back to one for some time sets
-//! the cluster option `level-limit` before the last node is upgraded.
+//! The level never decreases, because an older release could not read later entries. To keep a
+//! downgrade possible for a while, set the cluster option `level-limit` before upgrading the last
+//! node.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,29 +20,32 @@ use crate::cib::config::options;
 use crate::cib::schema::Measure;
 use crate::terms::{CrmExit, NodeId};
 
-/// The cluster option that keeps the level down.
+/// The cluster option that caps the cluster level.
 const LIMIT: &str = "level-limit";
 
-/// Where the cluster stands on its way to this release's level.
+/// Progress of the upgrade to this release's cluster level.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelPicture {
-    /// What the cluster speaks.
+    /// The current cluster level.
     pub now: Level,
-    /// What this node speaks.
+    /// The highest level that this node supports.
     pub ours: Level,
-    /// The cluster option that keeps it down, if it does.
+    /// The value of `level-limit`, if it blocks the upgrade.
     pub limit: Option<Level>,
-    /// Members that speak less than this node, or have not said anything since it was started.
+    /// Members that support a lower level than this node, or have not reported one since this node
+    /// started.
     pub behind: Vec<(NodeId, Option<Level>)>,
 }
 
 impl State {
-    /// What all members understand. Whoever changes a common rule, or wants to write a new word, asks here first.
+    /// Returns the cluster level. Check it before applying a changed rule or writing a new kind of
+    /// entry.
     pub fn level(&self) -> Level {
         self.level
     }
 
-    /// By which measure a configuration is refused: releases that speak the first level take no text where a time should be.
+    /// Returns the strictness of configuration validation. Level 1 releases reject arbitrary text
+    /// where a time is expected.
     pub fn measure(&self) -> Measure {
         match self.level >= Level::NUMBERED {
             true => Measure::Lenient,
@@ -48,7 +53,7 @@ impl State {
         }
     }
 
-    /// The greatest level that an administrator allows.
+    /// Returns the highest level that the administrator allows.
     pub(super) fn level_limit(&self) -> Option<Level> {
         options::configured(&self.cib, LIMIT)?
             .trim()
@@ -58,7 +63,8 @@ impl State {
     }
 }
 
-/// Applies a raise. It names what each member speaks, so that one that has joined meanwhile is not forgotten.
+/// Applies a level upgrade. The entry lists each member's level, so a member that joined in the
+/// meantime is detected.
 pub(super) fn raise(
     state: &mut State,
     level: Level,
@@ -86,7 +92,7 @@ pub(super) fn raise(
     Ok(())
 }
 
-/// Whether a machine with a program that speaks so much can become a member.
+/// Checks that a node supporting this level may join.
 pub(super) fn admit(state: &State, speaks: Level) -> Result<(), (CrmExit, String)> {
     if speaks >= state.level {
         return Ok(());
@@ -99,7 +105,7 @@ pub(super) fn admit(state: &State, speaks: Level) -> Result<(), (CrmExit, String
     Err((CrmExit::UNSATISFIED, message))
 }
 
-/// The next level that the leader should write, and who speaks it.
+/// Returns the upgrade that the leader should write next, with each member's supported level.
 pub(super) fn next(
     state: &State,
     speaks: impl Fn(NodeId) -> Option<Level>,
@@ -154,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_level_rises_when_all_members_speak_it_and_never_falls() {
+    fn level_rises_when_all_members_support_it_and_never_falls() {
         let mut state = state(&[1, 2, 3]);
         let said = |third: Option<u32>| {
             move |id: NodeId| match id.0 {
@@ -185,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_does_not_speak_the_level_can_not_join() {
+    fn node_below_the_cluster_level_cannot_join() {
         let mut state = state(&[1]);
         assert_eq!(admit(&state, Level::FIRST), Ok(()));
         state.level = Level(2);
@@ -196,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn an_administrator_can_put_it_off() {
+    fn level_limit_postpones_the_upgrade() {
         let mut state = state(&[1]);
         let raise = next(&state, |_| Some(Level(2))).expect("it speaks it");
         state.cib = limited(&state.cib, "1");

@@ -1,9 +1,10 @@
-//! The log as openraft wants it: appended entries are readable at once from memory, and reported back
-//! when the store's thread has them on disk.
+//! openraft's log storage. Appended entries are readable from memory immediately, and are reported
+//! as flushed once the store's thread has written them to disk.
 //!
-//! A leader's own entries are reported back at once, so that its disk and its followers' work side by side: openraft
-//! would wait for the one before it asks the others. Nothing is committed before it is on the leader's disk all the
-//! same, since no follower's word is passed on before that (`network.rs`), and without one there is no majority.
+//! A leader's own entries are reported as flushed immediately, so that its disk write runs in
+//! parallel with replication; otherwise openraft would wait for the disk first. An entry still
+//! cannot commit before it is on the leader's disk: follower acknowledgements are held back until
+//! then (`network.rs`), and a majority needs at least one.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -23,20 +24,20 @@ use openraft::{
     AnyError, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogReader, StorageIOError,
 };
 
-/// The newest entries stay in memory up to these bounds; followers rarely need older ones.
+/// Limits of the in-memory cache of recent entries; followers rarely need older ones.
 const CACHE_ENTRIES: usize = 512;
 const CACHE_BYTES: usize = 2 << 20;
-/// One message to a follower carries entries up to this size (but at least one).
+/// Maximum size of the entries in one message to a follower. At least one entry is always sent.
 const ENTRIES_BYTES: usize = 4 << 20;
 
-/// Log and vote of this node.
+/// This node's Raft log and vote.
 #[derive(Clone)]
 pub(crate) struct Log {
     store: Store,
     shared: Arc<Mutex<Shared>>,
-    /// The newest term that this node knows or may be about to vote in.
+    /// The highest term that this node knows or may be about to vote in.
     highest_term: Arc<AtomicU64>,
-    /// Term and index of the newest entry in the log that says who votes; zeros when that is not known.
+    /// Term and index of the latest membership entry in the log; zeros if unknown.
     newest_voters: Arc<Mutex<(u64, u64)>>,
     disk: Disk,
 }
@@ -50,8 +51,8 @@ struct Shared {
     cached_bytes: usize,
     /// The size of each entry in the log, cached or not.
     sizes: BTreeMap<u64, usize>,
-    /// Where the newest membership stands, and whether another node than the leader belongs to each majority of it.
-    /// None when it is not known, which costs time and nothing else.
+    /// Index of the latest membership entry, and whether each of its majorities needs a node other
+    /// than the leader. `None` if unknown, which only costs latency.
     seats: Option<(u64, bool)>,
 }
 
@@ -76,22 +77,24 @@ impl Log {
         }
     }
 
-    /// The newest term, raised before a vote for it is on disk or answered.
+    /// Returns the highest known term. It is raised before a vote in that term is persisted or
+    /// sent.
     pub(crate) fn highest_term(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.highest_term)
     }
 
-    /// Where the newest list of voters stands (term and index), known before its entry is on disk or acknowledged.
+    /// Returns the term and index of the latest membership entry, updated before the entry is
+    /// durable or acknowledged.
     pub(crate) fn newest_voters(&self) -> Arc<Mutex<(u64, u64)>> {
         Arc::clone(&self.newest_voters)
     }
 
-    /// How this node writes, and speaks to others.
+    /// Returns the encoding that this node uses on disk and on the wire.
     pub(crate) fn form(&self) -> Form {
         self.store.form()
     }
 
-    /// How far the disk is with it.
+    /// Returns the disk progress of the log.
     pub(crate) fn disk(&self) -> &Disk {
         &self.disk
     }
@@ -114,9 +117,9 @@ impl Log {
             })
     }
 
-    /// A node that led when it went down comes back as one that has merely voted for itself in that
-    /// term: openraft would let it lead again at once, on what it knew before, although it may have
-    /// been fenced since. Now it must win an election first.
+    /// Downgrades a former leader's committed vote to a plain vote for itself in that term, so that
+    /// it must win an election after a restart. Otherwise openraft would resume leadership
+    /// immediately with stale state, although the node may have been fenced since.
     pub(crate) async fn forget_leading(&mut self, me: NodeId) -> Result<(), Error> {
         let vote = self.shared().vote;
         if let Some(mut vote) = vote
@@ -130,8 +133,9 @@ impl Log {
         Ok(())
     }
 
-    /// Appends, in one write with a vote and a proof, an entry that makes this node the sole voter. openraft
-    /// must not run. What is in the log stays: whatever was acknowledged is in it. // two_node
+    /// Appends an entry that makes this node the sole voter, atomically with a vote and the proof.
+    /// openraft must be stopped. Existing entries are kept, since they include everything
+    /// acknowledged. // two_node
     pub(crate) async fn go_on_alone(
         &self,
         membership: openraft::Membership<NodeId, openraft::EmptyNode>,
@@ -186,7 +190,8 @@ impl Shared {
         }
     }
 
-    /// Whether these, just put here, are entries of this node as leader that no majority can do without another node.
+    /// Returns whether the entries just added were written by this node as leader and cannot commit
+    /// without another node.
     fn need_others(&self, me: NodeId, from: u64) -> bool {
         let leads = |vote: &Vote| {
             let term = self.last.map(|last| last.leader_id.term);
@@ -194,12 +199,12 @@ impl Shared {
                 && vote.leader_id.voted_for == Some(me)
                 && term == Some(vote.leader_id.term)
         };
-        // Who votes about a change of voters is openraft's affair.
+        // The quorum for a membership change is left to openraft.
         let apart = |(at, others): (u64, bool)| others && at < from;
         self.vote.as_ref().is_some_and(leads) && self.seats.is_some_and(apart)
     }
 
-    /// Forgets the oldest entries that are on disk anyway.
+    /// Evicts the oldest cached entries that are already on disk.
     fn shrink(&mut self, durable: Option<u64>) {
         while self.cache.len() > CACHE_ENTRIES || self.cached_bytes > CACHE_BYTES {
             let Some(first) = self.cache.first_entry() else {
@@ -267,14 +272,14 @@ impl Log {
             if start >= end {
                 return Ok(Vec::new());
             }
-            // The cache has no holes: what it lacks lies before it.
+            // The cache is contiguous: any missing entries precede it.
             let cached: Vec<(Entry, usize)> = shared
                 .cache
                 .range(start..end)
                 .map(|(_, e)| e.clone())
                 .collect();
             let first = cached.first().map_or(end, |(entry, _)| entry.log_id.index);
-            // On disk there may be more, until a snapshot covers it.
+            // The disk may hold purged entries until a snapshot covers them.
             (start, cached, first)
         };
         let mut entries = Vec::new();
@@ -330,7 +335,7 @@ impl RaftLogStorage<TypeConfig> for Log {
             let why = format!("invariant violated: vote {vote} follows one in term {saved}");
             return Err(io(ErrorSubject::Vote, ErrorVerb::Write, &why));
         }
-        // Orders of older terms are refused from now on, before anyone can hear of the new one.
+        // Reject commands from older terms before any other node can learn of the new term.
         self.highest_term
             .fetch_max(vote.leader_id.term, Ordering::SeqCst);
         let result = self.store.write_wait(Write::Vote(*vote)).await;
@@ -440,7 +445,7 @@ impl RaftLogStorage<TypeConfig> for Log {
             shared.last = before.or(shared.purged);
         }
         let result = self.store.write_wait(Write::Truncate(log_id.index)).await;
-        // What was still on its way when this was asked for has told of itself by now.
+        // All writes queued before the truncation have reported their result by now.
         self.disk.ends_before(log_id.index);
         result.map_err(|e| io(ErrorSubject::Logs, ErrorVerb::Delete, &e))
     }
@@ -449,7 +454,8 @@ impl RaftLogStorage<TypeConfig> for Log {
         {
             let mut shared = self.shared();
             shared.drop_upto(log_id.index);
-            // A snapshot came instead of entries: who votes is written in it, and not looked up there.
+            // A snapshot replaced the entries. It holds the membership, which is not looked up
+            // there.
             if Some(log_id.index) > shared.last.map(|last| last.index) {
                 shared.seats = None;
             }
@@ -461,7 +467,7 @@ impl RaftLogStorage<TypeConfig> for Log {
     }
 }
 
-/// An error that stops raft on this node.
+/// Returns a storage error, which stops Raft on this node.
 pub(crate) fn io(
     subject: ErrorSubject<NodeId>,
     verb: ErrorVerb,

@@ -1,6 +1,6 @@
-//! openraft's view of `state.rs`: committed entries go in, answers come out, and now and then the whole
-//! state becomes a snapshot. The state lives in memory; at start it is made from the snapshot and
-//! the log after it.
+//! openraft state machine adapter for `state.rs`: applies committed entries, returns responses and
+//! builds snapshots. The state is held in memory and rebuilt at startup from the snapshot and the
+//! log after it.
 
 use std::io::Cursor;
 use std::sync::{Arc, Mutex};
@@ -20,13 +20,14 @@ use super::types::{
 use super::vocab::{Change, Error, Level};
 use crate::terms::Term;
 
-/// Changes that a slow subscriber may lag behind before it is told to look at the whole state again.
+/// Number of changes that a subscriber may lag behind before it must reread the whole state.
 const LAG: usize = 1024;
 
 /// The state machine. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Machine {
-    /// Which openraft this clone serves: one that was stopped must not apply what the next one applies.
+    /// The openraft instance that this clone serves. A stopped instance must not apply entries that
+    /// its successor applies.
     epoch: u64,
     store: Store,
     shared: Arc<Mutex<Shared>>,
@@ -80,7 +81,7 @@ impl Machine {
         })
     }
 
-    /// For an openraft that follows another one: what the old one still applies is refused.
+    /// Returns a clone for a new openraft instance. The old instance can no longer apply entries.
     pub(crate) fn renewed(&self) -> Self {
         let mut shared = self.shared();
         shared.epoch += 1;
@@ -102,7 +103,8 @@ impl Machine {
         self.shared.lock().expect("no panic while held")
     }
 
-    /// Tells the rest of the daemon. Nobody listening is fine.
+    /// Publishes the state and the change to the rest of the daemon. Having no subscribers is not
+    /// an error.
     fn publish(&self, state: &State, change: Option<Change>) {
         self.published.send_replace(Arc::new(state.clone()));
         if let Some(change) = change {
@@ -112,7 +114,7 @@ impl Machine {
 }
 
 impl Shared {
-    /// Replaces everything by what a snapshot holds.
+    /// Replaces the whole state with a snapshot.
     fn take(&mut self, meta: &SnapshotMeta, data: Vec<u8>) -> Result<(), Unreadable> {
         let (mut state, dedup) = snapshot::restore(&data)?;
         if let Some(id) = &meta.last_log_id {
@@ -128,7 +130,8 @@ impl Shared {
     }
 }
 
-/// A large document takes a while. Whatever else waits for this thread, the daemon's leases among it, goes on elsewhere meanwhile.
+/// Runs slow work on a large document, moving this thread's other tasks (including the daemon's
+/// leases) to another worker.
 fn aside<T>(work: impl FnOnce() -> T) -> T {
     match tokio::runtime::Handle::current().runtime_flavor() {
         tokio::runtime::RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
@@ -224,7 +227,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 format!("invariant violated: the snapshot ends before applied entry {applied:?}");
             return Err(io(subject(), ErrorVerb::Write, &why));
         }
-        // Checked before it replaces anything, on disk or in memory.
+        // Validate the snapshot before it replaces anything on disk or in memory.
         let (new, _) = snapshot::restore(&data).map_err(|why| {
             self.store.refuse_snapshot(&why.to_string());
             io(subject(), ErrorVerb::Read, &why)

@@ -1,5 +1,5 @@
-//! Raft's voters follow the members in the replicated state. The leader compares the two and takes one
-//! step at a time, so that a change that was interrupted is finished by the next leader.
+//! Reconciliation of Raft's voters with the members in the replicated state. The leader compares
+//! the two and takes one step at a time, so the next leader can finish an interrupted change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,23 +9,23 @@ use super::types::{Core, Metrics};
 use super::vocab::Member;
 use crate::terms::NodeId;
 
-/// A learner this close behind the leader's log may vote.
+/// Maximum lag, in entries, at which a learner may be promoted to voter.
 const CLOSE: u64 = 100;
 
-/// One step towards what is wanted.
+/// One reconciliation step.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Step {
-    /// Replicate to this node.
+    /// Start replicating to this node.
     Add(NodeId),
-    /// These vote from now on, all others do not.
+    /// Make exactly these nodes the voters.
     Voters(BTreeSet<NodeId>),
-    /// Stop replicating to these.
+    /// Stop replicating to these nodes.
     Drop(BTreeSet<NodeId>),
-    /// This node leads, but is to be removed or to stop voting: someone else must lead first.
+    /// Transfer leadership first, because this leader is being removed or demoted.
     HandOver,
 }
 
-/// The next step, if any.
+/// Returns the next step, if any.
 pub(crate) fn next(
     me: NodeId,
     members: &BTreeMap<NodeId, Member>,
@@ -40,7 +40,8 @@ pub(crate) fn next(
         .filter(|id| votes(id) && (now.contains(id) || close(**id)))
         .copied()
         .collect();
-    // Also in a joint configuration, and after it: a node can be elected during its own demotion.
+    // This applies during and after a joint configuration too: a node can be elected during its own
+    // demotion.
     if !wanted.contains(&me) && !wanted.is_disjoint(&now) {
         return Some(Step::HandOver);
     }
@@ -58,7 +59,7 @@ pub(crate) fn next(
     (!gone.is_empty() && !gone.contains(&me)).then_some(Step::Drop(gone))
 }
 
-/// Compares, from what openraft says about itself.
+/// Returns the next step, based on openraft's metrics.
 pub(crate) fn plan(
     me: NodeId,
     members: &BTreeMap<NodeId, Member>,
@@ -78,11 +79,11 @@ pub(crate) fn plan(
     next(me, members, &nodes, membership.get_joint_config(), close)
 }
 
-/// Takes a step; `HandOver` is the caller's.
+/// Executes a step. The caller handles `HandOver`.
 pub(crate) async fn take(core: &Core, step: Step) -> Result<(), String> {
     let changed = match step {
         Step::Add(id) => core.add_learner(id, EmptyNode {}, false).await,
-        // Those that vote no more stay as learners; `Drop` removes them if they are no members either.
+        // Former voters remain learners; `Drop` removes those that are no longer members.
         Step::Voters(voters) => {
             core.change_membership(ChangeMembers::ReplaceAllVoters(voters), true)
                 .await
@@ -125,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn one_step_at_a_time_towards_the_members() {
+    fn reconciles_voters_one_step_at_a_time() {
         let wanted = members("1:voter 2:voter 3:learner 4:witness");
         let step = |nodes: &str, voters: &[&str], close: &str| {
             let voters: Vec<_> = voters.iter().map(|v| ids(v)).collect();
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_is_removed_hands_over_first() {
+    fn removed_leader_hands_over_first() {
         let voters = [ids("1 2 3")];
         let step = next(
             NodeId(1),

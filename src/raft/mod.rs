@@ -1,7 +1,9 @@
-//! Raft is the CIB replicated: what a majority has on disk is what the cluster knows.
-//! Enters: `ClientWrite`s from any node, bytes from peers' raft rooms, the node's data directory.
-//! Leaves: `Answer`s, `State` snapshots, `Change`s, `Leadership`; bytes for peers through `Transport`.
-//! May touch: the data directory (redb, fsync), the clock; the network only through `Transport`.
+//! Replication of the CIB with Raft. The cluster's state is what a majority has on disk.
+//!
+//! Inputs: `ClientWrite`s from any node, Raft messages from peers, the node's data directory.
+//! Outputs: `Answer`s, `State` snapshots, `Change`s, `Leadership`; messages to peers through
+//! `Transport`.
+//! Side effects: the data directory (redb, fsync), the clock; the network only through `Transport`.
 
 mod addresses;
 mod compaction;

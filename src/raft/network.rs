@@ -1,5 +1,6 @@
-//! What raft rooms say to each other, as bytes: a length, so many bytes of JSON, then (for a snapshot) the rest. From level 2 on
-//! it is a message with numbered fields, after a length of 0 and its own; who does not know that form says that it did not understand.
+//! Raft messages between nodes, and their framing: a length, that many bytes of JSON, then the
+//! snapshot data, if any. From level 2 on the frame is a zero length, the real length and a
+//! protobuf message. A node that does not support protobuf replies with an error.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -28,48 +29,50 @@ use super::vocab::{Answer, ClientWrite, Level, Transport, TransportError};
 use crate::clock::Mono;
 use crate::terms::NodeId;
 
-/// How long to leave alone a node that cannot be reached.
+/// Backoff before retrying an unreachable node.
 const PAUSE_MS: u64 = 100;
 
-/// Openraft gives up a message that is not answered within a lease. One with so many bytes goes on all the same: it would
-/// never get through otherwise, and nothing after it.
+/// Size from which a message keeps being sent after openraft's timeout of one lease period.
+/// Otherwise it would never get through, and would block all later entries.
 const LONG_BYTES: usize = 128 << 10;
 
-/// Before a snapshot is sent again that was refused, as by a node which is to be upgraded first.
+/// Delay before resending a rejected snapshot, for example to a node that must be upgraded first.
 const REFUSED: Duration = Duration::from_secs(5);
 
-/// Between two heartbeats beside a long message.
+/// Heartbeat interval while a large message is in flight.
 const BEAT: Duration = Duration::from_millis(50);
 
-/// What one raft room asks another.
+/// A request from one Raft node to another.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Message {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<NodeId>),
-    /// The bytes of the snapshot follow the JSON.
+    /// Installs a snapshot. The snapshot data follows the message.
     Snapshot(Vote, SnapshotMeta),
-    /// Would you vote for me? Changes nothing.
+    /// Pre-vote request. Changes no Raft state.
     WouldVote(WouldVote),
-    /// Please write this; only the leader does.
+    /// A write forwarded to the leader.
     Write(ClientWrite),
-    /// Up to where must a reader have applied the log now? Only the leader knows.
+    /// Requests the current read index from the leader.
     Barrier,
-    /// Stand for election: I am about to fall silent.
+    /// Leadership transfer: the recipient should start an election, as the leader is stopping its
+    /// heartbeats.
     TakeOver,
-    /// Two nodes without a witness tell each other where they stand.
+    /// State exchange between two nodes without a witness.
     Hello(Hello),
-    /// The greatest level that I speak; what is yours? Nodes that know of no level do not understand it, and say so.
+    /// Announces the sender's highest supported level and requests the recipient's. Releases that
+    /// predate levels reply with an error.
     Speaks(Level),
 }
 
-/// A question before an election, so that a node which merely lost its own connection disturbs nobody.
+/// Pre-vote request. It keeps a node that only lost its own connection from disrupting the cluster.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct WouldVote {
     pub(crate) term: u64,
     pub(crate) last: Option<LogId>,
 }
 
-/// The answers.
+/// A response from one Raft node to another.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Reply {
     Append(Result<AppendEntriesResponse<NodeId>, RaftError<NodeId>>),
@@ -78,16 +81,16 @@ pub(crate) enum Reply {
     WouldVote(bool),
     Written(Answer),
     Barrier(u64),
-    /// Not done, and certainly will not be: ask this node, if any.
+    /// The request was not executed and never will be. Retry with the given leader, if any.
     NotLeader(Option<NodeId>),
     TakingOver,
     Hello(Hello),
     Speaks(Level),
-    /// The message was not understood or not allowed.
+    /// The message could not be decoded or was not allowed.
     Refused(String),
 }
 
-/// A message as bytes, `raw` last.
+/// Encodes a message, followed by `raw`.
 pub(crate) fn encode<T: Serialize + Numbered>(form: Form, message: &T, raw: &[u8]) -> Vec<u8> {
     let content = form.write(message);
     let mut bytes = Vec::with_capacity(8 + content.len() + raw.len());
@@ -101,7 +104,7 @@ pub(crate) fn encode<T: Serialize + Numbered>(form: Form, message: &T, raw: &[u8
     bytes
 }
 
-/// The other way; what follows the message is returned too, and the form that its sender speaks.
+/// Decodes a message. Also returns the trailing bytes and the sender's encoding.
 pub(crate) fn decode<T>(bytes: &[u8]) -> Result<(T, &[u8], Form), String>
 where
     T: DeserializeOwned + Numbered,
@@ -127,7 +130,7 @@ fn split(bytes: &[u8], length: u32) -> Result<(&[u8], &[u8]), String> {
     parts.ok_or_else(|| "message shorter than it says".into())
 }
 
-/// Asks one node and understands the answer.
+/// Sends a request to one node and decodes the reply.
 pub(crate) async fn ask(
     transport: &dyn Transport,
     form: Form,
@@ -150,7 +153,8 @@ async fn deliver(
     }
 }
 
-/// When each node last answered this leader: term, and the moment at which it was asked.
+/// The last acknowledgement from each node to this leader: its term and the time the request was
+/// sent.
 #[derive(Clone, Default)]
 pub(crate) struct Acks {
     nodes: Arc<Mutex<BTreeMap<NodeId, (u64, Mono)>>>,
@@ -162,13 +166,13 @@ impl Acks {
         nodes.insert(node, (term, asked));
     }
 
-    /// When this node was last asked something that it answered.
+    /// Returns the send time of the last request that this node acknowledged.
     pub(crate) fn of(&self, node: NodeId) -> Option<Mono> {
         let nodes = self.nodes.lock().expect("no panic while held");
         nodes.get(&node).map(|(_, asked)| *asked)
     }
 
-    /// The last moment at which a majority of these voters followed `me` in this term.
+    /// Returns the latest time at which a majority of these voters acknowledged `me` in this term.
     pub(crate) fn majority(
         &self,
         me: NodeId,
@@ -191,7 +195,7 @@ impl Acks {
     }
 }
 
-/// Entries on their way in a long message.
+/// A large append request in flight.
 struct Long {
     vote: Vote,
     before: Option<LogId>,
@@ -207,7 +211,7 @@ impl Drop for Long {
 }
 
 impl Long {
-    /// Whether a request asks for nothing but what is on its way, or for that and more.
+    /// Returns whether `rpc` contains all the entries in flight, and possibly more.
     fn is_part_of(&self, rpc: &AppendEntriesRequest<TypeConfig>) -> bool {
         self.vote == rpc.vote
             && self.before == rpc.prev_log_id
@@ -218,26 +222,26 @@ impl Long {
     }
 }
 
-/// Makes a line to each node.
+/// Factory for the connection to each node.
 #[derive(Clone)]
 pub(crate) struct Lines {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) acks: Acks,
     pub(crate) log: Log,
-    /// A leader whose disk does nothing for so long falls silent, in milliseconds.
+    /// Duration of a disk stall after which a leader stops sending, in milliseconds.
     pub(crate) patience_ms: u64,
 }
 
-/// The line to one node.
+/// The connection to one node.
 pub(crate) struct Line {
     to: NodeId,
     transport: Arc<dyn Transport>,
     acks: Acks,
     log: Log,
     patience_ms: u64,
-    /// Kept when openraft gives up and asks again.
+    /// The large request in flight, kept when openraft times out and retries.
     long: Option<Long>,
-    /// The newest entry that it has said it has.
+    /// The latest entry that the follower has acknowledged.
     has: Option<LogId>,
 }
 
@@ -266,8 +270,9 @@ impl Line {
         ask(self.transport.as_ref(), form, self.to, message, raw).await
     }
 
-    /// Waits for the answer to the long message. Meanwhile heartbeats go past it, so that nobody takes a leader with much
-    /// to say for a silent one. Openraft may give this up at any time; the message stays on its way.
+    /// Waits for the reply to the large request, and sends heartbeats in parallel so that the
+    /// leader does not appear unresponsive. openraft may cancel this future at any time; the
+    /// request stays in flight.
     async fn end_of_long(&mut self) -> (Mono, Option<LogId>, Result<Reply, TransportError>) {
         let (to, lost) = (self.to, |why: &str| TransportError::Lost {
             to: self.to,
@@ -302,7 +307,8 @@ impl Line {
         (asked, last, reply)
     }
 
-    /// A follower that has said that it has an entry, and lacks it now, was taken back to an older state.
+    /// Tracks the follower's progress. A follower that lacks an entry it acknowledged was restored
+    /// to an older state.
     fn note_what_it_has(
         &mut self,
         response: &AppendEntriesResponse<NodeId>,
@@ -325,7 +331,7 @@ impl Line {
         }
     }
 
-    /// An answer that is none to what was asked.
+    /// Returns the error for an unexpected reply.
     fn odd(&self, reply: &Reply) -> NetworkError {
         let why = match reply {
             Reply::Refused(why) => format!("node {} refused: {why}", self.to),
@@ -348,7 +354,7 @@ impl RaftNetwork<TypeConfig> for Line {
         rpc: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<NodeId>, RpcError> {
-        // Others may write what it can't.
+        // Stop sending while the disk is stalled, so that another node can lead.
         let busy_ms = self.log.disk().busy_ms(Mono::now());
         if busy_ms > self.patience_ms {
             let why = format!("nothing is said to others: this node's disk hangs for {busy_ms} ms");
@@ -356,7 +362,7 @@ impl RaftNetwork<TypeConfig> for Line {
         }
         let (vote, before) = (rpc.vote, rpc.prev_log_id);
         let wanted = rpc.entries.last().map(|entry| entry.log_id);
-        // A heartbeat goes past what is on its way.
+        // Heartbeats bypass the request in flight.
         let beat = rpc.entries.is_empty();
         if !beat {
             self.long = self.long.take().filter(|long| long.is_part_of(&rpc));
@@ -389,7 +395,8 @@ impl RaftNetwork<TypeConfig> for Line {
                     self.acks.note(self.to, vote.leader_id.term, asked);
                 }
                 self.note_what_it_has(&response, last.or(before), before);
-                // What a follower has counts when it is on the leader's disk, too (`log.rs`).
+                // A follower's acknowledgement counts only once the entry is on the leader's disk
+                // too (`log.rs`).
                 if let AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) =
                     response
                     && let Some(last) = last.or(before)
@@ -397,7 +404,7 @@ impl RaftNetwork<TypeConfig> for Line {
                     self.log.disk().holds(last.index).await;
                 }
                 Ok(match response {
-                    // More was asked for meanwhile.
+                    // The request has grown since the message in flight was sent.
                     AppendEntriesResponse::Success if last != wanted => {
                         AppendEntriesResponse::PartialSuccess(last)
                     }
@@ -436,7 +443,7 @@ impl RaftNetwork<TypeConfig> for Line {
             reply = sent => reply,
         };
         match reply {
-            // It would be refused again, and openraft would send it again at once.
+            // Wait first: openraft would resend it immediately, and it would be rejected again.
             Ok(Ok(refused @ Reply::Refused(_))) => tokio::select! {
                 closed = cancel => Err(closed.into()),
                 () = tokio::time::sleep(REFUSED) => Err(self.odd(&refused).into()),
@@ -473,7 +480,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_majority_is_as_old_as_its_slowest_member() {
+    fn majority_ack_time_is_that_of_its_slowest_member() {
         let acks = Acks::default();
         let ids = |ids: &[u32]| ids.iter().map(|id| NodeId(*id)).collect::<BTreeSet<_>>();
         let heard = |joint: &[BTreeSet<NodeId>]| acks.majority(NodeId(1), 4, joint, Mono(100));

@@ -1,30 +1,31 @@
-//! Which writes may go to disk now, and which have to wait for a snapshot.
+//! Write ordering: which writes may go to disk now, and which must wait for a snapshot.
 //!
-//! openraft has the log cut as soon as it has handed over a snapshot that came from the leader, and goes on with what follows it.
-//! On disk there must be an unbroken story at each moment: snapshot, then the log after it.
+//! openraft purges the log as soon as it has handed over a snapshot from the leader, and continues
+//! with the entries after it. The disk must always hold a snapshot and the log after it without a
+//! gap.
 //!
 //! ```text
-//!   on disk          snapshot 40   log 41 .. 60
-//!   asked for        cut up to 100, add 101          both wait: a crash now would leave a log without a beginning
-//!   snapshot 100     is written with both, in one commit
+//!   on disk        snapshot 40   log 41 .. 60
+//!   requested      purge up to 100, append 101   both wait: a crash now would leave a gap
+//!   snapshot 100   is written with both, in one commit
 //! ```
 
 use super::store::{Done, Write};
 use super::types::LogId;
 use super::vocab::Error;
 
-/// How far what is on disk reaches, with all that was let through.
+/// Extent of the snapshot and log on disk, including all writes released so far.
 #[derive(Default)]
 pub(super) struct Order {
-    /// The newest entry that the stored snapshot covers.
+    /// The last entry that the stored snapshot covers.
     snapshot: Option<LogId>,
     /// The last entry of the log.
     last: Option<u64>,
-    /// Up to here the log is to be cut once a snapshot covers it.
+    /// Pending purge: the log is purged up to this entry once a snapshot covers it.
     cut: Option<LogId>,
-    /// What can't follow the log before that.
+    /// Writes that must wait for the pending purge.
     waiting: Vec<(Write, Done)>,
-    /// The snapshot will not come.
+    /// Set if the expected snapshot will not arrive.
     refused: Option<Error>,
 }
 
@@ -37,11 +38,12 @@ impl Order {
         }
     }
 
-    /// Adds what may be written now, in order. `done` of what waits is called when it was written, too.
+    /// Appends the writes that may proceed to `now`, in order. A deferred write's `done` is called
+    /// once it has been written.
     pub(super) fn sort(&mut self, write: Write, done: Done, now: &mut Vec<(Write, Done)>) {
         match &write {
             Write::Snapshot(about, _) => {
-                // One that was being built must not replace one that came meanwhile.
+                // A snapshot that was being built must not replace a newer one received meanwhile.
                 if about.last_log_id < self.snapshot {
                     now.push((Write::Committed, done));
                     return;
@@ -52,7 +54,7 @@ impl Order {
                 self.cut_if_covered(now);
             }
             Write::Purge(upto) => {
-                // It is remembered, which is all that openraft needs.
+                // Recording the purge is all that openraft needs.
                 self.cut = self.cut.max(Some(*upto));
                 now.push((Write::Committed, done));
                 self.cut_if_covered(now);
@@ -100,7 +102,8 @@ impl Order {
         }
     }
 
-    /// The snapshot will not come, or nothing can be written any more: whoever waits for it hears why.
+    /// Fails all deferred writes, because the snapshot will not arrive or the store is no longer
+    /// writable.
     pub(super) fn refuse(&mut self, error: &Error) {
         for (_, done) in std::mem::take(&mut self.waiting) {
             done(Err(error.clone()));
@@ -135,7 +138,7 @@ mod tests {
         Write::Append(vec![(index, Vec::new())])
     }
 
-    /// What goes to disk for each write.
+    /// Describes the disk writes that this write releases.
     fn sorted(order: &mut Order, write: Write) -> String {
         let mut now = Vec::new();
         order.sort(write, Box::new(|_| {}), &mut now);
@@ -152,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_is_cut_with_the_snapshot_and_not_before() {
+    fn log_is_purged_only_together_with_the_snapshot() {
         let mut order = Order::new(Some(id(40)), Some(60));
         assert_eq!(sorted(&mut order, Write::Purge(id(100))), "-");
         assert_eq!(sorted(&mut order, append(101)), "", "it would leave a gap");
@@ -166,14 +169,14 @@ mod tests {
     }
 
     #[test]
-    fn an_older_snapshot_replaces_none() {
+    fn older_snapshot_is_ignored() {
         let mut order = Order::new(Some(id(40)), Some(60));
         assert_eq!(sorted(&mut order, snapshot(30)), "-");
         assert_eq!(sorted(&mut order, snapshot(50)), "snapshot 50");
     }
 
     #[test]
-    fn who_waits_for_a_snapshot_that_is_refused_hears_of_it() {
+    fn deferred_writes_fail_when_the_snapshot_is_rejected() {
         let mut order = Order::new(None, Some(5));
         sorted(&mut order, Write::Purge(id(100)));
         let heard = Arc::new(Mutex::new(Vec::new()));

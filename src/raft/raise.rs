@@ -1,5 +1,5 @@
-//! The way to a new level: members tell each other what they speak, and the leader raises the level when all of them speak more.
-//! The rules are in `level.rs`.
+//! Cluster level upgrade: members exchange their supported levels, and the leader raises the
+//! cluster level once all support a higher one. The rules are in `level.rs`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,12 +15,12 @@ use super::state::State;
 use super::vocab::{Answer, ClientWrite, ClusterChange, Level, Outcome};
 use crate::terms::NodeId;
 
-/// Members that may speak more than the cluster does are asked this often.
+/// Interval for polling members that may support a higher level.
 const ASK: Duration = Duration::from_secs(2);
-/// The first time it is asked again after so long.
+/// Initial polling interval, doubled after each round.
 const ASK_FIRST: Duration = Duration::from_millis(200);
 
-/// What the other members have said that they speak, since this daemon was started.
+/// The levels that other members have reported since this daemon started.
 #[derive(Default)]
 pub(super) struct Spoken {
     members: Mutex<BTreeMap<NodeId, Level>>,
@@ -38,8 +38,8 @@ impl Spoken {
     }
 }
 
-/// Tells the other members what this node speaks and hears what they do; the leader raises the level. Ends when the cluster
-/// speaks all that this node knows.
+/// Exchanges supported levels with the other members and, on the leader, raises the cluster level.
+/// Returns once the cluster has reached this release's level.
 pub(super) async fn keep(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     let mut leadership = inner.leadership.subscribe();
@@ -50,7 +50,7 @@ pub(super) async fn keep(inner: Arc<Inner>) {
         if state.level() >= Level::OURS {
             return;
         }
-        // Who has just joined is about to start.
+        // A member that has just joined is about to start, so poll again soon.
         if std::mem::replace(&mut members, state.members.len()) != state.members.len() {
             pause = ASK_FIRST;
         }
@@ -80,14 +80,15 @@ impl Inner {
         }
     }
 
-    /// Who does not answer keeps what it said last.
+    /// Polls the other members' levels. A member that does not respond keeps its last reported
+    /// level.
     async fn ask_levels(&self, state: &State) {
         let wait = Duration::from_millis(self.config.timing.lease_ms);
         let mut answers = JoinSet::new();
         for id in state.members.keys().copied().filter(|id| *id != self.me) {
             let wire = Arc::clone(&self.wire);
             answers.spawn(async move {
-                // In the form that everybody knows.
+                // Use JSON, which every release supports.
                 let question = Message::Speaks(Level::OURS);
                 let asked = ask(wire.as_ref(), Form::Json, id, &question, &[]);
                 (id, tokio::time::timeout(wait, asked).await)
@@ -96,7 +97,7 @@ impl Inner {
         while let Some(answer) = answers.join_next().await {
             match answer {
                 Ok((id, Ok(Ok(Reply::Speaks(level))))) => self.spoken.note(id, level),
-                // Who does not know the question knows of no level.
+                // A release that rejects the request predates levels.
                 Ok((id, Ok(Ok(Reply::Refused(_))))) => self.spoken.note(id, Level::FIRST),
                 _ => {}
             }
@@ -120,14 +121,14 @@ impl Inner {
                 "the cluster's level stays: {}",
                 answer.outcome.message().unwrap_or_default()
             ),
-            // Another one leads now, and does the same.
+            // Leadership was lost; the new leader will retry.
             _ => {}
         }
     }
 }
 
 impl Raft {
-    /// Where the cluster stands on its way to this release's level.
+    /// Returns the progress of the upgrade to this release's cluster level.
     pub fn level(&self) -> LevelPicture {
         let inner = &self.inner;
         let state = self.local();

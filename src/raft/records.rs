@@ -1,8 +1,8 @@
-//! The records of a store, as they lie on disk.
+//! On-disk records of the store.
 //!
-//! Format 1 is JSON. Format 2, since level 2, are messages with numbered fields. A store of format 1 is raised in one commit: all
-//! records but the log are written anew in it. An entry of the log keeps its form until it is purged, and tells itself which one
-//! it has.
+//! Format 1 is JSON. Format 2, used from level 2 on, is protobuf. A format 1 store is upgraded in
+//! one commit, which rewrites all records except the log. A log entry keeps its encoding until it
+//! is purged; the encoding is detected from its content.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -25,13 +25,14 @@ const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 pub(super) const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const SNAPSHOT: TableDefinition<u64, &[u8]> = TableDefinition::new("snapshot");
 
-/// A record without content in each store that was raised. The first release takes it for damaged, names it, and advises to
-/// delete the data; so its name says what is right. It reads records in the order of their names.
+/// Name of an empty record in every upgraded store. The first release reports this record as
+/// damaged by name and advises deleting the data, so the name itself gives the correct advice. That
+/// release reads records in name order.
 const NOTE: &str = "UPGRADE THIS PROGRAM: these data are sound, and newer than it. Keep them, whatever follows here";
 
-/// redb's page cache; the log's newest entries are kept by `log.rs` anyway.
+/// Size of redb's page cache. `log.rs` caches recent log entries separately.
 pub(super) const CACHE_BYTES: usize = 2 << 20;
-/// A snapshot is stored in pieces of this size.
+/// Size of the chunks in which a snapshot is stored.
 const PIECE_BYTES: usize = 1 << 20;
 
 /// One durable commit.
@@ -39,13 +40,13 @@ pub(super) struct Commit<'a> {
     pub(super) number: u64,
     pub(super) writes: &'a [Write],
     pub(super) committed: Option<&'a LogId>,
-    /// In which form, and whether the store is in an older one until now.
+    /// The encoding to write, and whether this commit upgrades the store to it.
     pub(super) form: Form,
     pub(super) raises: bool,
 }
 
 impl Commit<'_> {
-    /// Writes it, into a new store with whose it is.
+    /// Writes the commit. For a new store, also writes its identity.
     pub(super) fn write(
         &self,
         db: &Database,
@@ -116,7 +117,7 @@ impl Commit<'_> {
     }
 }
 
-/// All records of format 1 in the form of format 2, with the head that says so.
+/// Returns all format 1 records re-encoded in format 2, plus the header that declares the format.
 fn raised(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<Vec<(&'static str, Vec<u8>)>, redb::Error> {
@@ -144,7 +145,7 @@ fn raised(
     Ok(anew)
 }
 
-/// What a store holds: whose it is, the number of its newest commit, its form, the rest.
+/// A loaded store: its identity, latest commit number, encoding and contents.
 pub(super) struct Loaded {
     pub(super) db: Database,
     pub(super) identity: Identity,
@@ -153,17 +154,17 @@ pub(super) struct Loaded {
     pub(super) contents: Contents,
 }
 
-/// Has the system forget what it remembers of a file. After a failed write it remembers what the disk does not have, and would
-/// go on to say so.
+/// Drops a file from the page cache. After a failed write the cache holds data that is not on disk,
+/// and reads would keep returning it.
 pub(super) fn forget_cached(path: &Path) -> std::io::Result<()> {
     let file = File::open(path)?;
-    // What somebody has written and not waited for would stay; there is nothing of that kind, or it goes to disk now.
+    // Dirty pages would stay in the cache, so flush any first.
     file.sync_all()?;
     fadvise(&file, 0, None, Advice::DontNeed)?;
     Ok(())
 }
 
-/// Reads and checks the whole file.
+/// Reads and verifies the whole file.
 pub(super) fn load(path: &Path) -> Result<Loaded, Error> {
     forget_cached(path).map_err(|e| disk("read", path, &e))?;
     let mut db = Database::builder()
@@ -242,7 +243,7 @@ pub(super) fn load(path: &Path) -> Result<Loaded, Error> {
     }
     let covered = contents.snapshot.as_ref();
     if contents.purged > covered.and_then(|(about, _)| about.last_log_id) {
-        // Earlier releases cut the log before they had the snapshot that came in its place.
+        // Earlier releases purged the log before storing the snapshot that replaced it.
         let detail = "the log up to there is gone, and the snapshot in its place was never written";
         let upto = contents.purged.map_or(0, |id| id.index);
         return Err(damaged(path, &format!("the state at entry {upto}"), detail));
@@ -257,7 +258,7 @@ pub(super) fn load(path: &Path) -> Result<Loaded, Error> {
     })
 }
 
-/// Read before anything else, since a newer store may hold anything.
+/// Reads the store's encoding. This comes first, since a newer store may contain anything.
 fn form(path: &Path, db: &Database) -> Result<Form, Error> {
     let fail = |e: redb::Error| unreadable(path, &e);
     let txn = db.begin_read().map_err(|e| fail(e.into()))?;
@@ -284,7 +285,7 @@ fn field<T: DeserializeOwned + Numbered>(
         .map_err(|why| newer(path, &format!("record `{name}`"), &why))
 }
 
-/// An entry of the log from its record.
+/// Decodes a log entry from its record.
 pub(super) fn entry(path: &Path, index: u64, sealed: &[u8]) -> Result<Entry, Error> {
     let name = place(index);
     let content = unseal(&name, sealed).map_err(|detail| damaged(path, &name, &detail))?;
@@ -304,7 +305,8 @@ fn piece_name(number: u64) -> String {
     format!("piece {number} of the snapshot")
 }
 
-/// What has the right digest is what was written; who does not understand it is too old.
+/// Returns the error for a record that has a valid digest but cannot be decoded, which means that
+/// this release is too old.
 fn newer(path: &Path, record: &str, detail: &str) -> Error {
     Error::Newer {
         path: path.display().to_string(),
@@ -313,7 +315,7 @@ fn newer(path: &Path, record: &str, detail: &str) -> Error {
     }
 }
 
-/// What redb says about a file, sorted into damage and other trouble.
+/// Classifies a redb error as corruption or another failure.
 fn unreadable(path: &Path, e: &redb::Error) -> Error {
     match e {
         redb::Error::DatabaseAlreadyOpen => disk("open", path, &"another daemon uses it"),
@@ -343,10 +345,12 @@ fn is_system_error(error: &std::io::Error) -> bool {
     errno.is_some_and(|errno| ![Errno::INVAL, Errno::FBIG, Errno::OVERFLOW].contains(&errno))
 }
 
-/// redb's own number for the layout of its file.
+/// redb's file format version.
 const LAYOUT: u8 = 3;
 
-/// redb looks at this number before any digest, so that one flipped bit would make a file newer. It is there twice.
+/// Returns the file's redb format version if it is not the supported one. redb checks it before any
+/// digest, so a single flipped bit would make the file look newer; both copies must therefore
+/// agree.
 fn foreign_layout(path: &Path) -> Option<u8> {
     const PLACES: [u64; 2] = [64, 192];
     let file = File::open(path).ok()?;
@@ -357,7 +361,7 @@ fn foreign_layout(path: &Path) -> Option<u8> {
     first.filter(|version| first == second && *version != LAYOUT && *version != 0)
 }
 
-/// Writes one record, as another release may have done.
+/// Writes one raw record, to simulate another release.
 #[cfg(test)]
 fn put_for_tests(dir: &Path, name: &'static str, content: &[u8]) {
     let db = Database::open(dir.join("raft.redb")).expect("opened");
@@ -369,14 +373,14 @@ fn put_for_tests(dir: &Path, name: &'static str, content: &[u8]) {
     txn.commit().expect("written");
 }
 
-/// A log that ends at this index and was cut up to there.
+/// Marks the log as purged up to this index, without a snapshot.
 #[cfg(test)]
 pub(super) fn cut_without_snapshot(dir: &Path, index: u64) {
     let upto = openraft::testing::log_id::<crate::terms::NodeId>(1, crate::terms::NodeId(0), index);
     put_for_tests(dir, "purged", &Form::Json.write::<LogId>(&upto));
 }
 
-/// A store of a format that nobody knows yet.
+/// Gives the store an unknown future format.
 #[cfg(test)]
 pub(super) fn raise_beyond(dir: &Path) {
     put_for_tests(dir, "identity", b"something else");
@@ -391,7 +395,8 @@ mod tests {
 
     use super::*;
 
-    /// Whether reading the first page would not have to wait for the disk; none where the system does not say.
+    /// Returns whether the first page is in the page cache, or `None` if the file system cannot
+    /// tell.
     fn cached(path: &Path) -> Option<bool> {
         let file = File::open(path).expect("there");
         let mut page = [0; 512];
@@ -426,8 +431,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_is_what_the_disk_has() {
-        // What lies in memory alone has no disk.
+    fn forget_cached_evicts_the_file_from_the_page_cache() {
+        // Avoid a memory-backed file system, which has no disk.
         let dir = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).expect("a temporary directory");
         let path = dir.path().join("file");
         std::fs::write(&path, vec![7; 1 << 16]).expect("written");

@@ -1,7 +1,8 @@
-//! The whole replicated state as bytes: what a node starts from, and what one gets that was away for too long.
+//! Serialization of the replicated state, used at startup and to catch up a node that is too far
+//! behind.
 //!
-//! A cluster of level 1 writes JSON, as all of its members do; from level 2 on it is a message (`numbered`). Both begin with a
-//! format number, which is read before anything else.
+//! A level 1 cluster writes JSON, which all its members can read; from level 2 on it writes
+//! protobuf (`numbered`). Both start with a format number, which is read first.
 
 use std::sync::Arc;
 
@@ -19,10 +20,10 @@ use crate::files::{seal, unseal};
 use crate::terms::{NodeId, Term};
 use crate::xml::{Limits, write::compact};
 
-/// Number of the newest layout that this release knows: 1 is JSON, 2 a message.
+/// The newest format that this release supports: 1 is JSON, 2 is protobuf.
 const FORMAT: u32 = 2;
 
-/// State as it is written.
+/// The serialized form of the state.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Saved {
     pub(super) format: u32,
@@ -42,23 +43,23 @@ pub(super) struct Saved {
     pub(super) credentials: Vec<(NodeId, Credential)>,
     #[serde(default)]
     pub(super) authorities: Vec<AuthorityRecord>,
-    /// JSON is written at the first level alone.
+    /// Not stored in JSON, which is written only at level 1.
     #[serde(skip)]
     pub(super) level: Level,
 }
 
-/// Why a snapshot can't be read.
+/// Why a snapshot cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unreadable {
-    /// It is not what was written.
+    /// The snapshot is corrupt.
     #[error("{0}")]
     Damaged(String),
-    /// It is sound.
+    /// The snapshot is intact, but was written by a newer release.
     #[error("it was written by a newer release ({0}): upgrade this node")]
     Newer(String),
 }
 
-/// The whole state as bytes, for a snapshot.
+/// Serializes the whole state for a snapshot.
 pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
     let numbered = state.level() >= Level::NUMBERED;
     let saved = Saved {
@@ -88,12 +89,12 @@ pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
     seal("snapshot", &content)
 }
 
-/// Whether this release can read a snapshot. Looks at its head alone.
+/// Checks that this release can read a snapshot, decoding only its header.
 pub(crate) fn check(bytes: &[u8]) -> Result<(), Unreadable> {
     content(bytes).map(|_| ())
 }
 
-/// What is in it, and its format.
+/// Returns a snapshot's verified content and its format number.
 fn content(bytes: &[u8]) -> Result<(&[u8], u32), Unreadable> {
     #[derive(Deserialize)]
     struct Head {
@@ -114,10 +115,10 @@ fn content(bytes: &[u8]) -> Result<(&[u8], u32), Unreadable> {
     Ok((content, format))
 }
 
-/// The state from a snapshot, or what is wrong with it. Index and term are not part of it.
+/// Restores the state from a snapshot. The index and term are not part of it.
 pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), Unreadable> {
     let (content, format) = content(bytes)?;
-    // The digest is right, so these are the bytes that were written: what is not understood is newer.
+    // The digest matches, so anything that fails to decode comes from a newer release.
     let saved: Saved = match format {
         1 => serde_json::from_slice(content).map_err(|e| Unreadable::Newer(e.to_string()))?,
         _ => numbered::decode(content).map_err(Unreadable::Newer)?,
@@ -156,12 +157,12 @@ pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), Unreadable> {
 mod tests {
     use super::*;
 
-    /// Its number counts, whatever else is in it.
+    /// The format number decides, regardless of the other content.
     #[test]
-    fn a_newer_snapshot_is_named_as_one() {
+    fn newer_snapshot_is_reported_as_newer() {
         let json = br#"{"format": 7, "cib": ["another", "layout"]}"#;
         let mut message = numbered::head(7);
-        // A field 3 that is a number and no text.
+        // Field 3 with a number instead of a string.
         message.extend([0x18, 5]);
         for content in [&json[..], &message] {
             let snapshot = seal("snapshot", content);
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn at_the_first_level_it_is_what_older_releases_read() {
+    fn level_1_snapshot_is_readable_by_older_releases() {
         let bytes = save(&State::default(), &Dedup::default());
         let content = unseal("snapshot", &bytes).expect("whole");
         let json: serde_json::Value = serde_json::from_slice(content).expect("JSON");

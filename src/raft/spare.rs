@@ -1,26 +1,29 @@
-//! A voter that is gone for good weighs on every majority. A learner takes its place, in two steps: first it votes, too,
-//! then the lost one votes no more. So an odd number of voters is what was wanted, and an even one is half-way.
+//! Automatic voter replacement. A permanently lost voter still counts toward every majority, so a
+//! learner replaces it in two steps: the learner is promoted, then the lost voter is demoted. An
+//! odd number of voters is the intended state; an even number means that a replacement is in
+//! progress.
 
 use super::vocab::MemberRole;
 use crate::terms::NodeId;
 
-/// A member as the leader sees it.
+/// A member as seen by the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seen {
-    /// Which one.
+    /// The member's id.
     pub id: NodeId,
-    /// What it is to do.
+    /// The member's role.
     pub role: MemberRole,
-    /// What it shares with others that may fail together: a rack, a room, a power line.
+    /// The member's failure domain, such as a rack, a room or a power line.
     pub domain: Option<String>,
-    /// For how long it was not heard; 0 while it is.
+    /// How long the member has been unresponsive; 0 while it responds.
     pub silent_ms: u64,
 }
 
-/// The next change of a role, if any: for voters that were silent for longer than this.
+/// Returns the next role change, if any, to replace a voter that has been unresponsive for longer
+/// than `patience_ms`.
 pub fn spare(members: &[Seen], patience_ms: u64) -> Option<(NodeId, MemberRole)> {
     let voters: Vec<&Seen> = members.iter().filter(|m| m.role.votes()).collect();
-    // Of two, one goes on by other rules.
+    // Two voters are handled by the two-node rules.
     if voters.len() < 3 {
         return None;
     }
@@ -45,7 +48,7 @@ pub fn spare(members: &[Seen], patience_ms: u64) -> Option<(NodeId, MemberRole)>
 mod tests {
     use super::*;
 
-    /// `ID:ROLE:DOMAIN:SILENT`.
+    /// Returns the next change for members given as `ID:ROLE:DOMAIN:SILENT`.
     fn next(text: &str) -> Option<(u32, MemberRole)> {
         let member = |word: &str| {
             let mut parts = word.split(':');
@@ -62,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_takes_the_place_in_two_steps() {
+    fn learner_replaces_a_lost_voter_in_two_steps() {
         let healthy = "1:voter:-:0 2:voter:-:0 3:voter:-:900 4:learner:-:0";
         assert_eq!(next(healthy), None);
         let lost = "1:voter:-:0 2:voter:-:0 3:voter:-:1900 4:learner:-:0";
@@ -74,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn the_new_voter_shares_its_domain_with_the_fewest_others() {
+    fn promotes_the_learner_in_the_least_used_failure_domain() {
         let racks =
             "1:voter:a:0 2:voter:b:0 3:voter:c:5000 4:learner:a:0 5:learner:b:0 6:learner:c:0";
         assert_eq!(next(racks), Some((6, MemberRole::Voter)));
@@ -84,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_witness_two_voters_and_a_cluster_without_learners_are_left_alone() {
+    fn no_replacement_for_a_witness_two_voters_or_no_learners() {
         assert_eq!(next("1:voter:-:0 2:voter:-:9000 3:learner:-:0"), None);
         let witness = "1:voter:-:0 2:voter:-:0 3:witness:-:9000 4:learner:-:0";
         assert_eq!(next(witness), None);

@@ -1,5 +1,5 @@
-//! What the cluster has agreed on, and the one function that changes it. Everything here is computed
-//! from the log alone: no clock, no randomness, nothing of the node on which it runs.
+//! The replicated state, and the one function that changes it. Everything here is derived from the
+//! log alone: no clock, no randomness and no node-local data.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,55 +24,56 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{CrmExit, NodeId, NodeName, Term};
 use crate::xml::{Element, write::compact};
 
-/// Unused tokens at one time.
+/// Maximum number of outstanding join tokens.
 const TOKENS: usize = 1000;
 
-/// What the cluster has agreed on. A clone is cheap.
+/// The replicated state. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct State {
-    /// Place of the newest applied entry in the log.
+    /// Log index of the last applied entry.
     pub index: u64,
     /// Term of that entry.
     pub term: Term,
     /// Name of the cluster.
     pub name: String,
-    /// Identity of the cluster; none before its founding is applied.
+    /// UUID of the cluster; `None` until the bootstrap entry is applied.
     pub uuid: Option<Uuid>,
     /// The CIB.
     pub cib: Cib,
-    /// Who belongs to the cluster.
+    /// The cluster's members.
     pub members: Arc<BTreeMap<NodeId, Member>>,
-    /// Ids from here on were never used.
+    /// The lowest node id that has never been used.
     pub next_id: NodeId,
-    /// Tokens by the hash of their secret.
+    /// Join tokens, keyed by the hash of their secret.
     pub tokens: Arc<BTreeMap<String, TokenRecord>>,
-    /// Who changed the configuration.
+    /// The configuration history.
     pub history: Arc<History>,
-    /// A change that waits to be confirmed.
+    /// The unconfirmed change, if any.
     pub trial: Option<Arc<Trial>>,
-    /// With two voters, one that has fenced the other goes on alone.
+    /// Whether two-node mode is on: of two voters, the one that has fenced the other continues
+    /// alone.
     pub two_node: bool,
-    /// Which certificate each member shows.
+    /// The certificate that each member uses.
     pub credentials: Arc<BTreeMap<NodeId, Credential>>,
-    /// Whose signature makes a member, the newest last. Empty before the first one was replaced.
+    /// The trusted CAs, newest last. Empty until the first CA rotation.
     pub authorities: Arc<Vec<AuthorityRecord>>,
-    /// What all members understand; see [`Self::level`].
+    /// The cluster level; see [`Self::level`].
     pub level: Level,
 }
 
 impl State {
-    /// The member of this name.
+    /// Returns the member with this name.
     pub fn member_named(&self, name: &str) -> Option<&Member> {
         self.members.values().find(|member| member.name == *name)
     }
 
-    /// Was this node a member and is it none any more?
+    /// Returns whether this node is a former member.
     pub fn was_removed(&self, id: NodeId) -> bool {
         id < self.next_id && !self.members.contains_key(&id)
     }
 }
 
-/// Applies one write. None of the change is visible before it is whole.
+/// Applies one write atomically.
 pub(crate) fn apply(
     state: &mut State,
     dedup: &mut Dedup,
@@ -91,7 +92,8 @@ pub(crate) fn apply(
     let rollback =
         (!ownership::is_trusted(&write) && state.tracks_ownership()).then(|| state.clone());
     let (mut outcome, mut patch) = match &write.body {
-        // Who led then may know less than what was written since, and what it says may be true no more. // rules/safety S7
+        // The leader of an earlier term may have missed later writes, so its write may be stale.
+        // // rules/safety S7
         _ if let Some(meant) = late
             && !seeded(Bug::OldTermWrites) =>
         {
@@ -146,7 +148,8 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
             }
             let now_s = token.expires_s;
             let tokens = Arc::make_mut(&mut state.tokens);
-            // What expired a week before the new one ends is of no use for anyone's error message.
+            // Drop tokens that expired a week before the new one does; they no longer help error
+            // messages.
             tokens.retain(|_, old| old.expires_s + 7 * 86_400 > now_s);
             tokens.insert(token.hash.clone(), token.clone());
             done()
@@ -219,13 +222,14 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
     }
 }
 
-/// One change of the cluster, for tests of those who ask for it.
+/// Applies one cluster change, for the tests of other modules.
 #[cfg(test)]
 pub(crate) fn apply_for_tests(state: &mut State, change: &ClusterChange) -> Outcome {
     apply_cluster(state, change).0
 }
 
-/// One trial at a time: what a second one would be taken back to is not known before the first has ended.
+/// Applies a change that must be confirmed. Only one may be pending, because the rollback target of
+/// a second is unknown until the first is resolved.
 fn try_out(state: &mut State, command: &Command, within_s: u64) -> (Outcome, Option<Patch>) {
     let refuse = |exit, message| (refused(exit, message), None);
     if let Some(trial) = &state.trial {
@@ -275,14 +279,15 @@ fn end_trial(
         );
         return (refused(CrmExit::NO_SUCH, message), None);
     };
-    // It ends whatever comes of it: a leader that tries again and again would help nobody.
+    // The change is resolved even if the rollback fails, so that the leader does not retry forever.
     state.trial = None;
     if keep {
         return (Outcome::Done(None), None);
     }
     let mut last = (Outcome::Done(None), None);
     for command in trial.ways_back(&state.cib) {
-        // Whoever began it could change all of this; who ends it need not be allowed to.
+        // Skip ACLs: the author was allowed to make this change, and the user who rolls it back
+        // need not be.
         let unbound = Origin {
             user: String::new(),
             ..origin.clone()
@@ -324,7 +329,7 @@ fn join(
     };
     match &token.used {
         Some((by, id)) if by == key && state.members.contains_key(id) => {
-            // The same node asks again because it did not get the answer.
+            // The same node is retrying because it missed the response.
             return (Outcome::Joined { id: *id }, None);
         }
         Some((_, id)) => {
@@ -375,7 +380,8 @@ fn join(
     (Outcome::Joined { id }, patch)
 }
 
-/// A token for a remote node is used up. Nothing of the node is remembered here: it is a resource of the CIB.
+/// Consumes a remote node's token. The node itself is not recorded here, since it is a CIB
+/// resource.
 fn enrol(state: &mut State, hash: &str, now_s: i64, key: &str) -> (Outcome, Option<Patch>) {
     let refuse = |exit, message| (refused(exit, message), None);
     let Some(token) = state.tokens.get(hash) else {
@@ -406,7 +412,7 @@ fn enrol(state: &mut State, hash: &str, now_s: i64, key: &str) -> (Outcome, Opti
     (Outcome::Done(None), None)
 }
 
-/// A new member also gets its entry in the CIB, unless it is a witness.
+/// Adds a member and, unless it is a witness, its node entry in the CIB.
 fn add_member(state: &mut State, member: Member, now_s: i64) -> (Outcome, Option<Patch>) {
     state.next_id = state.next_id.max(NodeId(member.id.0 + 1));
     let command =
@@ -449,8 +455,8 @@ fn remove(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<Patch>)
     apply_cib(state, &command)
 }
 
-/// The entry of a new member in the CIB. One of the same name with another id is taken over, so that what
-/// was configured for the name holds for the new machine.
+/// Returns the command that creates a new member's node entry in the CIB. An entry with the same
+/// name but another id is taken over, so its configuration applies to the new node.
 fn node_entry(cib: &Cib, member: &Member, now_s: i64) -> Command {
     let id = member.id.to_string();
     let nodes = cib.section("nodes").into_iter().flat_map(Element::children);
@@ -481,7 +487,7 @@ fn apply_cib(state: &mut State, command: &Command) -> (Outcome, Option<Patch>) {
     apply_for(state, command, &command.origin)
 }
 
-/// The same, remembered as the work of `origin`.
+/// Applies a CIB command and attributes it to `origin` in the history.
 fn apply_for(state: &mut State, command: &Command, origin: &Origin) -> (Outcome, Option<Patch>) {
     let applied = cib::apply_by(&state.cib, command, state.measure());
     let outcome = match applied.answer {

@@ -1,11 +1,11 @@
-//! The node's memory across restarts: one redb file with identity, vote, log and snapshot, and a small
-//! file beside it which remembers the number of the last commit.
+//! Persistent Raft state: one redb file with the identity, vote, log and snapshot, and a small tail
+//! file with the number of the last commit.
 //!
-//! redb heals an unclean end by going back one commit when the newest one does not check out. For a
-//! torn write of a commit that nobody was told about, that is right. For a commit that was
-//! acknowledged and damaged later, it would silently take back a vote or an entry. The tail file tells
-//! the two apart: it is written, without waiting for the disk, after a commit is on disk. A file that
-//! knows fewer commits than its tail has lost something.
+//! After an unclean shutdown, redb rolls back the latest commit if it fails verification. That is
+//! correct for a torn commit that was never acknowledged. For an acknowledged commit that was
+//! corrupted later, it would silently lose a vote or an entry. The tail file distinguishes the two
+//! cases: it is written, without a sync, after each commit is durable. A database with fewer
+//! commits than its tail file has lost data.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -34,19 +34,21 @@ use crate::terms::NodeId;
 /// Names of the two files.
 const FILE: &str = "raft.redb";
 const TAIL: &str = "raft.tail";
-/// Waiting writes are put into one commit up to this number.
+/// Maximum number of queued writes per group commit.
 const GROUP: usize = 64;
 
-/// Whose data this is. A directory copied from elsewhere, or put together from two, is refused.
+/// Identity of a data directory. A directory copied from another node, or assembled from two, is
+/// rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// The cluster.
+    /// The cluster's UUID.
     pub cluster: Uuid,
-    /// The node.
+    /// The node's id.
     pub node: NodeId,
-    /// Drawn when the directory was made: a node that lost its data never comes back as itself.
+    /// Random id chosen when the directory was created, so that a node that lost its data cannot
+    /// return with the same identity.
     pub incarnation: Uuid,
-    /// This node founds the cluster: it may start alone, with itself as only voter.
+    /// Whether this node bootstraps the cluster, and so may start as the only voter.
     pub founder: bool,
 }
 
@@ -56,7 +58,7 @@ impl std::fmt::Display for Identity {
     }
 }
 
-/// What the file held when it was opened.
+/// The contents of the store when it was opened.
 #[derive(Debug, Default)]
 pub(crate) struct Contents {
     pub(crate) vote: Option<Vote>,
@@ -67,27 +69,28 @@ pub(crate) struct Contents {
     pub(crate) last: Option<LogId>,
     /// The size of each entry in bytes, by index.
     pub(crate) sizes: BTreeMap<u64, usize>,
-    /// The newest membership, if it is in the log (`types::seats`).
+    /// The latest membership, if it is in the log (`types::seats`).
     pub(crate) seats: Option<(u64, bool)>,
     pub(crate) snapshot: Option<(SnapshotMeta, Vec<u8>)>,
-    /// How the peer's death was known, when this node last went on alone or was about to.
+    /// Proof of the peer's death from the last time this node became, or was about to become, the
+    /// sole voter.
     pub(crate) peer_dead: Option<Record>,
 }
 
-/// One thing to write. All waiting ones share a commit.
+/// One write to the store. Queued writes share a commit.
 pub(crate) enum Write {
     Vote(Vote),
     Append(Vec<(u64, Vec<u8>)>),
-    /// From this index on.
+    /// Deletes the entries from this index on.
     Truncate(u64),
-    /// Up to and with this one.
+    /// Deletes the entries up to and including this one.
     Purge(LogId),
     Snapshot(SnapshotMeta, Arc<Vec<u8>>),
-    /// Nothing but what goes with every commit: how far entries are committed, and the form of the store.
+    /// Writes only what every commit includes: the commit index and the store's encoding.
     Committed,
-    /// How the peer's death is known, before anything follows from it (`two_node`).
+    /// Persists the proof of the peer's death before acting on it (`two_node`).
     Proof(Record),
-    /// This node votes alone from now on: vote, entry and proof, or nothing of it.
+    /// Makes this node the sole voter, writing the vote, entry and proof atomically.
     Alone {
         vote: Vote,
         index: u64,
@@ -107,15 +110,15 @@ pub struct Store {
 struct Inner {
     path: PathBuf,
     identity: Identity,
-    /// None once closed.
+    /// `None` once closed.
     db: Mutex<Option<Arc<Database>>>,
     jobs: Mutex<Option<mpsc::Sender<(Write, Done)>>>,
     writer: Mutex<Option<std::thread::JoinHandle<()>>>,
-    /// Goes to disk with the next commit; losing it costs nothing but a later start.
+    /// The commit index, persisted with the next commit. Losing it only delays startup.
     committed: Arc<Mutex<Option<LogId>>>,
-    /// Records are messages with numbered fields: they are, or will be with the next commit.
+    /// Whether records are encoded as protobuf, now or from the next commit on.
     numbered: Arc<AtomicBool>,
-    /// Why a snapshot that the log waits for will not come.
+    /// Why the snapshot that the log is waiting for will not arrive.
     refused: Arc<Mutex<Option<Error>>>,
     #[cfg(test)]
     health: Arc<tests::Health>,
@@ -136,10 +139,10 @@ struct Tail {
 }
 
 impl Store {
-    /// Makes the files of a node that has just founded or joined a cluster.
+    /// Creates the files of a node that has just bootstrapped or joined a cluster.
     ///
     /// # Errors
-    /// Fails when there are already files, or when they cannot be written.
+    /// Fails if the files already exist or cannot be written.
     pub fn create(dir: &Path, identity: Identity) -> Result<(), Error> {
         let path = dir.join(FILE);
         let file = OpenOptions::new()
@@ -153,7 +156,7 @@ impl Store {
             .set_cache_size(records::CACHE_BYTES)
             .create_file(file)
             .map_err(|e| disk("create", &path, &e))?;
-        // A new member may be one of a cluster in which older releases take part.
+        // Start with JSON: a new member may be joining a cluster that includes older releases.
         let first = Commit {
             number: 1,
             writes: &[],
@@ -171,10 +174,10 @@ impl Store {
             .map_err(|e| disk("write to", &dir.join(TAIL), &e))
     }
 
-    /// Opens the files, checks every record, and says what they hold.
+    /// Opens the files and verifies every record.
     ///
     /// # Errors
-    /// Names the file and record that is damaged, or says whose data it is if not `wanted`.
+    /// Names the corrupt file and record, or the owner of the data if it is not `wanted`.
     pub fn open(dir: &Path, wanted: Option<&Identity>) -> Result<Self, Error> {
         Self::open_with_contents(dir, wanted).map(|(store, _)| store)
     }
@@ -187,7 +190,7 @@ impl Store {
         if !path.exists() {
             return Err(missing(&path, wanted));
         }
-        // redb asserts what a damaged file may break; a panic here is a verdict on the file.
+        // A corrupt file can trip redb's assertions, so a panic here means corruption.
         let opened = std::panic::catch_unwind(AssertUnwindSafe(|| records::load(&path)));
         let Loaded {
             db,
@@ -256,12 +259,12 @@ impl Store {
         Ok((Self { inner }, contents))
     }
 
-    /// Whose data this is.
+    /// Returns the identity of this store.
     pub fn identity(&self) -> Identity {
         self.inner.identity
     }
 
-    /// Queues a write; `done` is called once it is on disk, in the order of the calls.
+    /// Queues a write. `done` is called once it is durable, in submission order.
     pub(crate) fn write(&self, write: Write, done: Done) {
         let jobs = self.inner.jobs.lock().expect("no panic while held");
         if let Some(sender) = jobs.as_ref()
@@ -271,13 +274,13 @@ impl Store {
         }
     }
 
-    /// Writes and waits for the disk.
+    /// Writes and waits until the write is durable.
     pub(crate) async fn write_wait(&self, write: Write) -> Result<(), Error> {
         let (tx, rx) = tokio::sync::oneshot::channel();
         self.write(
             write,
             Box::new(move |result| {
-                // A caller that has gone does not want to know.
+                // The caller may no longer be waiting.
                 let _ = tx.send(result);
             }),
         );
@@ -285,7 +288,7 @@ impl Store {
             .unwrap_or_else(|_| Err(Error::Stopped("its store is closed".into())))
     }
 
-    /// How records are written.
+    /// Returns the encoding of new records.
     pub(crate) fn form(&self) -> Form {
         match self.inner.numbered.load(Ordering::SeqCst) {
             true => Form::Numbered,
@@ -293,14 +296,16 @@ impl Store {
         }
     }
 
-    /// The cluster's level allows the newest form: the next commit raises the store to it, and there is no way back.
+    /// Upgrades the store to protobuf with the next commit, once the cluster level allows it. This
+    /// cannot be undone.
     pub(crate) fn raise(&self) {
         if !self.inner.numbered.swap(true, Ordering::SeqCst) {
             self.write(Write::Committed, Box::new(|_| {}));
         }
     }
 
-    /// A snapshot that the log was cut for can't be taken: what would follow it can't be written.
+    /// Reports that the snapshot for which the log was purged was rejected, which fails the writes
+    /// that follow it.
     pub(crate) fn refuse_snapshot(&self, why: &str) {
         let mut refused = self.inner.refused.lock().expect("no panic while held");
         *refused = Some(Error::Stopped(why.to_owned()));
@@ -308,7 +313,7 @@ impl Store {
         self.write(Write::Committed, Box::new(|_| {}));
     }
 
-    /// Remembers how far entries are committed; written with the next commit.
+    /// Records the commit index, to be persisted with the next commit.
     pub(crate) fn note_committed(&self, committed: Option<LogId>) {
         *self.inner.committed.lock().expect("no panic while held") = committed;
     }
@@ -317,7 +322,7 @@ impl Store {
         *self.inner.committed.lock().expect("no panic while held")
     }
 
-    /// Entries of the log from the file, checked again.
+    /// Reads log entries from the file and verifies them again.
     pub(crate) fn read_log(&self, from: u64, to: u64) -> Result<Vec<(Entry, usize)>, Error> {
         let path = &self.inner.path;
         let fail = |e: redb::Error| disk("read", path, &e);
@@ -334,7 +339,7 @@ impl Store {
         Ok(entries)
     }
 
-    /// Waits for the writer and closes the file.
+    /// Waits for the writer thread and closes the file.
     pub fn close(&self) {
         drop(self.inner.jobs.lock().expect("no panic while held").take());
         let thread = self
@@ -352,7 +357,7 @@ impl Store {
     }
 }
 
-/// The thread that waits for the disk.
+/// The thread that performs blocking disk writes.
 struct Writer {
     db: Arc<Database>,
     path: PathBuf,
@@ -360,7 +365,7 @@ struct Writer {
     at: u64,
     tail: File,
     committed: Arc<Mutex<Option<LogId>>>,
-    /// The form of what is on disk.
+    /// The current on-disk encoding.
     form: Form,
     numbered: Arc<AtomicBool>,
     order: Order,
@@ -387,7 +392,7 @@ impl Writer {
                 continue;
             }
             let (writes, waiting): (Vec<_>, Vec<_>) = sorted.into_iter().unzip();
-            // After a failed write nothing is known about what the disk holds: never write again.
+            // After a failed write the disk contents are unknown, so never write again.
             let result = match &broken {
                 Some(error) => Err(error.clone()),
                 None => self.commit(&writes),
@@ -413,7 +418,8 @@ impl Writer {
             .wait_or_fail()
             .map_err(|e| disk("write to", &self.path, &e))?;
         let committed = *self.committed.lock().expect("no panic while held");
-        // Entries are formed where they are appended, so the store is raised no later than the first of the new form.
+        // Entries are encoded when appended, so the store is upgraded no later than its first
+        // protobuf entry.
         let form = match self.numbered.load(Ordering::SeqCst) {
             true => Form::Numbered,
             false => Form::Json,
@@ -434,7 +440,8 @@ impl Writer {
         let took_us = clock::boot_us().saturating_sub(began_us);
         counts::DISK_SYNC.took(Duration::from_micros(took_us));
         (self.at, self.form) = (self.at + 1, form);
-        // Only a help at the next start: a full disk must not stop a node whose log is written.
+        // The tail file only helps at the next start; a full disk must not stop a node whose log
+        // was written.
         if let Err(e) = write_tail(&self.tail, self.incarnation, self.at) {
             tracing::warn!("failed to write {TAIL}: {e}");
         }
@@ -454,7 +461,7 @@ fn open_tail(dir: &Path) -> Result<File, Error> {
         .map_err(|e| disk("open", &path, &e))
 }
 
-/// A tail is one sector, padded with blanks, so that it is written whole or not at all.
+/// Size of the tail file: one sector, padded with spaces, so that it is written atomically.
 const TAIL_BYTES: usize = 512;
 
 fn write_tail(file: &File, incarnation: Uuid, commit: u64) -> std::io::Result<()> {
@@ -467,7 +474,7 @@ fn write_tail(file: &File, incarnation: Uuid, commit: u64) -> std::io::Result<()
     file.write_all_at(&seal("tail", &content), 0)
 }
 
-/// None when it is damaged: it only ever gives additional evidence.
+/// Reads the tail file. Returns `None` if it is corrupt, since it is only additional evidence.
 fn read_tail(file: &File) -> Option<Tail> {
     let mut bytes = [0; TAIL_BYTES];
     file.read_exact_at(&mut bytes, 0).ok()?;
@@ -523,7 +530,7 @@ pub(super) fn disk(action: &'static str, path: &Path, e: &dyn std::fmt::Display)
 
 #[cfg(test)]
 pub(super) mod tests {
-    //! A disk that hangs, or fails.
+    //! Fault injection: a disk that stalls or fails.
 
     use std::io;
     use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,5 @@
-//! The hands of `two_node`: asks the peer how it stands, notices its silence, writes proofs to disk, and restarts openraft
-//! on a log in which this node votes alone.
+//! Driver for the `two_node` state machine: polls the peer, detects when it is unresponsive,
+//! persists proofs, and restarts openraft with this node as the sole voter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -20,45 +20,46 @@ use super::vocab::{Error, Member, MemberRole, Transport, TransportError};
 use crate::clock::{self, Mono};
 use crate::terms::NodeId;
 
-/// After a fencing that failed, before the next attempt.
+/// Delay before retrying a failed fencing attempt.
 const AGAIN_MS: u64 = 5_000;
-/// How long the peer may be silent before it is fenced, until [`Raft::set_loss_timeout`] is called.
+/// How long the peer may be unresponsive before it is fenced, until [`Raft::set_loss_timeout`] is
+/// called.
 const LOSS_TIMEOUT_MS: u64 = 5_000;
-/// A peer that is to vote again must have answered within this time.
+/// A peer is made a voter again only if it responded within this time.
 const FRESH_MS: u64 = 1_000;
 
-/// What this room wants from the daemon.
+/// A request from this module to the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Want {
-    /// Have the peer fenced; its end goes to [`Raft::peer_fenced`].
+    /// Fence the peer, and report the result to [`Raft::peer_fenced`].
     Fence {
-        /// Number of the shot.
+        /// Number of the fencing attempt.
         number: u64,
-        /// Whom.
+        /// The node to fence.
         peer: NodeId,
-        /// The peer led, so it is the one with the better right should both be alive.
+        /// Whether the peer was the leader, which gives it priority if both nodes are alive.
         led: bool,
     },
 }
 
-/// The peer without which this node went on since it was started.
+/// A loss of the peer, since this daemon started, after which this node continued alone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Loss {
-    /// Counts.
+    /// Sequence number of the loss.
     pub number: u64,
-    /// Who is dead.
+    /// The dead peer.
     pub peer: NodeId,
-    /// Who did it, or whose word it is.
+    /// Who fenced the peer or confirmed that it is down.
     pub by: String,
 }
 
-/// The machine, and what it stands on.
+/// The two-node state machine and its shared state.
 pub(super) struct TwoNode {
     inside: Mutex<Inside>,
     gate: Arc<AtomicBool>,
-    /// When the peer last answered a question.
+    /// When the peer last responded to a request.
     answered: AtomicU64,
-    /// How long the peer may be silent before it is fenced.
+    /// How long the peer may be unresponsive before it is fenced.
     loss_timeout_ms: AtomicU64,
     effects: mpsc::UnboundedSender<Effect>,
     wants: mpsc::UnboundedSender<Want>,
@@ -68,16 +69,16 @@ pub(super) struct TwoNode {
 struct Inside {
     machine: Machine,
     peer: Option<NodeId>,
-    /// The peer and the mode that are certainly known again after a crash.
+    /// The peer and mode that have been persisted, and so are known after a crash.
     noted: (Option<NodeId>, bool),
-    /// Where the log seats this node, whether the mode is on or not.
+    /// This node's voting status according to the log, whether or not two-node mode is on.
     seat: (Seat, Place),
     peers_term: u64,
-    /// The peer led when it was last heard.
+    /// Whether the peer was the leader when it was last heard.
     led: bool,
     failed: Option<(Mono, String)>,
     proof: Option<Proof>,
-    /// How many proofs there were.
+    /// Number of proofs written so far.
     losses: u64,
 }
 
@@ -116,7 +117,7 @@ impl TwoNode {
         (it, todo)
     }
 
-    /// May raft talk, stand and lead?
+    /// Returns whether Raft may send messages, campaign and lead.
     pub(super) fn open(&self) -> bool {
         self.gate.load(Ordering::SeqCst)
     }
@@ -126,7 +127,7 @@ impl TwoNode {
         self.inside().machine.phase()
     }
 
-    /// A transport on which nothing of raft goes out while the gate is shut.
+    /// Returns a transport that blocks all Raft traffic while the gate is closed.
     pub(super) fn gated(&self, wire: &Arc<dyn Transport>) -> Gated {
         Gated {
             wire: Arc::clone(wire),
@@ -138,7 +139,7 @@ impl TwoNode {
         self.inside.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// One step; the gate follows before anybody else can ask.
+    /// Steps the state machine, and updates the gate before the lock is released.
     fn step(&self, inside: &mut Inside, event: Event) -> Result<(), String> {
         let before = inside.machine.phase();
         let mut effects = Vec::new();
@@ -152,7 +153,7 @@ impl TwoNode {
             self.answered.fetch_max(Mono::now().0, Ordering::Relaxed);
         }
         for effect in effects {
-            // The task that carries them out lives as long as raft does.
+            // The task that executes effects lives as long as Raft.
             let _ = self.effects.send(effect);
         }
         result
@@ -176,7 +177,7 @@ impl Transport for Gated {
             return Err(shut());
         }
         let answer = self.wire.raft(to, message).await;
-        // An answer that comes after the gate was shut is nobody's.
+        // Discard a response that arrives after the gate was closed.
         if !self.gate.load(Ordering::SeqCst) {
             return Err(TransportError::Lost {
                 to,
@@ -192,14 +193,14 @@ impl Transport for Gated {
 }
 
 impl Raft {
-    /// What this room wants from the daemon; to be taken once.
+    /// Returns the receiver of this module's requests to the daemon. Can be taken only once.
     pub fn wants(&self) -> Option<mpsc::UnboundedReceiver<Want>> {
         let wanted = &self.inner.two_node.wanted;
         wanted.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    /// Sets how long the peer may be silent in two-node mode before it is fenced (default 5 s). The
-    /// wait is never shorter than a Raft lease plus an election timeout.
+    /// Sets how long the peer may be unresponsive in two-node mode before it is fenced (default 5
+    /// s). The wait is never shorter than a Raft lease plus an election timeout.
     pub fn set_loss_timeout(&self, timeout: Duration) {
         let ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
         let two_node = &self.inner.two_node;
@@ -212,8 +213,8 @@ impl Raft {
         self.inner.two_node.inside().machine.withdrawable()
     }
 
-    /// A fencing of the peer has ended: who did it, or why it is not certain that it is done. `human` when a person
-    /// vouches for it.
+    /// Reports the result of fencing the peer: who fenced it, or why success is not certain.
+    /// `human` is true for a manual confirmation.
     pub fn peer_fenced(&self, number: u64, result: Result<String, String>, human: bool) {
         let proof = |by| match human {
             true => Proof::Human(by),
@@ -223,14 +224,14 @@ impl Raft {
         let two_node = &self.inner.two_node;
         let mut inside = two_node.inside();
         inside.failed = result.as_ref().err().map(|why| (Mono::now(), why.clone()));
-        // Cannot be refused.
+        // This event is never rejected.
         let _ = two_node.step(&mut inside, Event::Fenced { number, result });
     }
 
-    /// A person says that the peer is off, and did not go on alone.
+    /// Handles an operator's confirmation that the peer is off and did not continue alone.
     ///
     /// # Errors
-    /// Why that changes nothing here, and the cure.
+    /// Why the confirmation does not apply, and what to do instead.
     pub fn peer_is_off(&self, peer: NodeId, who: &str) -> Result<(), String> {
         let two_node = &self.inner.two_node;
         let mut inside = two_node.inside();
@@ -242,7 +243,8 @@ impl Raft {
         two_node.step(&mut inside, Event::Confirmed(who.into()))
     }
 
-    /// Before this node ends, and after everything that it ran has been moved away: the peer need not fence it.
+    /// Tells the peer that this node is shutting down, so that it need not be fenced. Call this
+    /// after all resources have been moved away.
     pub async fn leave(&self) {
         let inner = &self.inner;
         let peer = {
@@ -258,7 +260,7 @@ impl Raft {
         }
     }
 
-    /// How a cluster of two voters stands; none where the mode is off.
+    /// Returns the two-node status, or `None` if two-node mode is off.
     pub fn two_node(&self) -> Option<Picture> {
         let two_node = &self.inner.two_node;
         let inside = two_node.inside();
@@ -273,7 +275,8 @@ impl Raft {
         })
     }
 
-    /// The peer without which this node went on, and how its death is known; none once another life of it speaks.
+    /// Returns the lost peer and the proof of its death while this node is alone. Returns `None`
+    /// once a new incarnation of the peer is heard.
     pub fn lost_peer(&self) -> Option<Loss> {
         let inside = self.inner.two_node.inside();
         let proof = inside.proof.as_ref()?;
@@ -287,7 +290,7 @@ impl Raft {
     }
 }
 
-/// Carries out what the machine wants, and brings it news of the peer.
+/// Executes the state machine's effects, and feeds it the peer's state.
 pub(super) async fn run(inner: Arc<Inner>, mut todo: mpsc::UnboundedReceiver<Effect>) {
     let mut stop = inner.stop.subscribe();
     let beat = inner.config.timing.heartbeat_ms;
@@ -309,7 +312,8 @@ pub(super) async fn run(inner: Arc<Inner>, mut todo: mpsc::UnboundedReceiver<Eff
             continue;
         }
         let now = Mono::now();
-        // A loop that stalled has heard nobody, so that time does not count as the peer's silence.
+        // A stalled loop could not hear the peer, so that time does not count toward the loss
+        // timeout.
         let gap_ms = now.since(std::mem::replace(&mut last, now));
         let stalled_ms = if gap_ms > inner.min_silence_ms() / 2 {
             gap_ms
@@ -321,7 +325,7 @@ pub(super) async fn run(inner: Arc<Inner>, mut todo: mpsc::UnboundedReceiver<Eff
 }
 
 impl Inner {
-    /// How long a peer may be silent.
+    /// Returns how long the peer may be unresponsive.
     fn silence_ms(&self) -> u64 {
         let configured = self.two_node.loss_timeout_ms.load(Ordering::Relaxed);
         configured.max(self.min_silence_ms())
@@ -332,7 +336,7 @@ impl Inner {
         self.config.timing.lease_ms + self.config.timing.election_ms
     }
 
-    /// Where the log seats this node; said to the machine where it changed.
+    /// Derives this node's voting status from the log, and passes any change to the state machine.
     pub(super) fn reseat(&self) {
         if self.cores.number() % 2 == 1 {
             return;
@@ -354,7 +358,7 @@ impl Inner {
         });
         let voters: BTreeSet<NodeId> = stored.membership().voter_ids().collect();
         if voters.is_empty() {
-            return; // An openraft that has just begun says nothing yet.
+            return; // A newly started openraft instance has no metrics yet.
         }
         let seat = match peer {
             None => Seat::Other,
@@ -374,19 +378,20 @@ impl Inner {
         let known = (inside.seat, inside.machine.phase() == Phase::Off);
         inside.peer = peer;
         if std::mem::replace(&mut inside.noted, (peer, state.two_node)) != inside.noted {
-            // Entries are known as committed with the next commit, which may never come. One that starts alone must
-            // know then whom it waits for.
+            // The commit index is persisted only with the next write, which may never come. Persist
+            // it now, so that a node that restarts alone knows which peer to wait for.
             self.store.write(Write::Committed, Box::new(|_| {}));
         }
         inside.seat = (seat, place);
         if known == ((seat, place), now.0 == Seat::Other) {
             return;
         }
-        // Cannot be refused.
+        // This event is never rejected.
         let _ = self.two_node.step(&mut inside, Event::Seated(now.0, now.1));
     }
 
-    /// Has this node answered a moment ago? Who does not is not made a voter: everything would wait for it.
+    /// Returns whether this node responded recently. An unresponsive peer is not made a voter,
+    /// since every write would then wait for it.
     pub(super) fn answers(&self, id: NodeId) -> bool {
         let inside = self.two_node.inside();
         let answered = Mono(self.two_node.answered.load(Ordering::Relaxed));
@@ -405,7 +410,7 @@ impl Inner {
                 false => hello.unwritten(),
             };
         }
-        // The peer may know sooner than this node that the mode is on.
+        // The peer may learn that two-node mode is on before this node does.
         let (seat, place) = inside.seat;
         let says = match seat {
             Seat::Other => Says::Other,
@@ -420,7 +425,7 @@ impl Inner {
         }
     }
 
-    /// The peer asks how this node stands.
+    /// Handles the peer's request for this node's state.
     pub(super) fn asked(&self, from: NodeId, hello: Hello) -> Reply {
         self.reseat();
         let mut inside = self.two_node.inside();
@@ -439,7 +444,7 @@ impl Inner {
         }
     }
 
-    /// Asks the peer how it stands; false without an answer.
+    /// Requests the peer's state. Returns false if there is no response.
     async fn say_hello(&self, peer: NodeId) -> bool {
         let question = self.mine(&self.two_node.inside());
         let message = Message::Hello(question);
@@ -457,7 +462,7 @@ impl Inner {
         true
     }
 
-    /// Asks the peer, and judges its silence.
+    /// Polls the peer and checks the loss timeout.
     fn look(self: &Arc<Self>, now: Mono, stalled_ms: u64, asking: &Arc<AtomicBool>) {
         self.reseat();
         let mut inside = self.two_node.inside();
@@ -468,7 +473,7 @@ impl Inner {
             let (inner, asking) = (Arc::clone(self), Arc::clone(asking));
             tokio::spawn(async move {
                 let limit = Duration::from_millis(inner.config.timing.lease_ms);
-                // Silence is judged by what was heard, not by what was not.
+                // Ignore failures: the loss timeout is measured from the last response.
                 let _ = tokio::time::timeout(limit, inner.say_hello(peer)).await;
                 asking.store(false, Ordering::Release);
             });
@@ -540,7 +545,7 @@ impl Inner {
         }
     }
 
-    /// openraft is stopped, the decision is written, and openraft starts on it.
+    /// Stops openraft, persists the decision to continue alone, and restarts openraft.
     async fn go_on_alone(self: &Arc<Self>) -> Result<(), Error> {
         let (peers_term, proof) = {
             let inside = self.two_node.inside();
@@ -554,7 +559,7 @@ impl Inner {
         if let Err(e) = old.shutdown().await {
             tracing::warn!("raft did not stop cleanly: {e}");
         }
-        // Everybody who was kept informed stays so; only the vote is gone.
+        // Keep replicating to all nodes; the peer only loses its vote.
         let nodes: BTreeMap<NodeId, EmptyNode> = old
             .metrics()
             .borrow()

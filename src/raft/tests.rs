@@ -1,5 +1,5 @@
-//! The room as a whole: openraft's own suite on our store, damaged files, and clusters of three in one
-//! process with a switchboard for a network.
+//! Tests of the whole module: openraft's storage suite on our store, corrupt files, and in-process
+//! clusters of three on a simulated network.
 
 mod cluster;
 mod damage;
@@ -47,7 +47,7 @@ impl StoreBuilder<TypeConfig, Log, Machine, TempDir> for Builder {
 }
 
 #[test]
-fn openrafts_own_suite_passes() {
+fn passes_openraft_storage_suite() {
     Suite::test_all(Builder).expect("passes");
 }
 

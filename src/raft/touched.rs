@@ -1,32 +1,33 @@
-//! Which objects a change of the configuration was about: the short form of a patch that a list has room for.
+//! The objects affected by a configuration change: a summary of a patch that is short enough for a
+//! list.
 
 use serde::{Deserialize, Serialize};
 
 use crate::cib::{Change, Patch};
 use crate::xml::Element;
 
-/// Of one change, so many objects are remembered.
+/// Maximum number of objects recorded per change.
 const OBJECTS: usize = 64;
 const CONFIGURATION: &str = "/cib/configuration";
 
-/// One object that was changed.
+/// One affected object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Touched {
-    /// Its id; for a cluster option its name.
+    /// The object's id, or the name of a cluster option.
     pub id: String,
-    /// What happened to it.
+    /// How the object was affected.
     pub how: How,
 }
 
-/// What happened to an object.
+/// How an object was affected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum How {
-    /// It is new.
+    /// The object was added.
     Added,
-    /// It was there before.
+    /// The object was modified.
     Changed,
-    /// It is gone.
+    /// The object was removed.
     Removed,
 }
 
@@ -42,13 +43,13 @@ impl std::fmt::Display for Touched {
 }
 
 impl Touched {
-    /// The objects of a patch, each once, in the order of the patch.
+    /// Returns the objects that a patch affects, each once, in patch order.
     pub fn of(patch: &Patch) -> Vec<Touched> {
         let mut found: Vec<Touched> = Vec::new();
         let mut note = |id: Option<String>, how| {
             let Some(id) = id else { return };
             match found.iter_mut().find(|it| it.id == id) {
-                // Gone and there again at another place: it was changed.
+                // An object that was removed and added elsewhere counts as changed.
                 Some(known) if known.how != how => known.how = How::Changed,
                 Some(_) => {}
                 None => found.push(Touched { id, how }),
@@ -88,7 +89,8 @@ impl Touched {
     }
 }
 
-/// What was created below a path: an object, or a section (or set of options) with several inside.
+/// Returns the objects created below a path: the element itself, or the contents of a section or
+/// option set.
 fn objects_in<'a>(parent: &str, element: &'a Element) -> Vec<(String, &'a Element)> {
     let inside = format!("{parent}/{}", element.tag());
     let is_section = parent == CONFIGURATION || inside == CONFIGURATION;
@@ -106,7 +108,7 @@ fn objects_in<'a>(parent: &str, element: &'a Element) -> Vec<(String, &'a Elemen
     vec![(parent.to_owned(), element)]
 }
 
-/// The object that an element is, if it is one, by the path of its parent.
+/// Returns the element's object id, if an element with this parent path is an object.
 fn own(parent: &str, element: &Element) -> Option<String> {
     let option = parent.contains("/crm_config/") && element.is("nvpair");
     if option {
@@ -124,7 +126,7 @@ fn is_resource(tag: &str) -> bool {
     )
 }
 
-/// Tag and id of each step below the configuration.
+/// Returns the tag and id of each path step below the configuration.
 fn steps(path: &str) -> Vec<(&str, Option<&str>)> {
     let Some(rest) = path.strip_prefix(CONFIGURATION) else {
         return Vec::new();
@@ -138,7 +140,7 @@ fn steps(path: &str) -> Vec<(&str, Option<&str>)> {
         .collect()
 }
 
-/// Whether a path ends at an object, and not at a part of one.
+/// Returns whether a path ends at an object rather than at a part of one.
 fn is_object(path: &str) -> bool {
     match steps(path).as_slice() {
         [("crm_config", _), _set, ("nvpair", _)] => true,
@@ -149,7 +151,7 @@ fn is_object(path: &str) -> bool {
     }
 }
 
-/// The object that a path is in: of resources the innermost one.
+/// Returns the object that contains a path; for nested resources, the innermost one.
 fn owner(path: &str) -> Option<String> {
     let steps = steps(path);
     match steps.as_slice() {
@@ -186,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_names_its_objects_and_not_their_parts() {
+    fn change_lists_objects_but_not_their_parts() {
         let web = |inside: &str| {
             format!(
                 "<resources><group id='g'><primitive id='web'>{inside}</primitive></group></resources>"
@@ -212,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn options_go_by_their_names() {
+    fn cluster_options_are_listed_by_name() {
         let options = |pairs: &str| {
             format!(
                 "<crm_config><cluster_property_set id='o'>{pairs}</cluster_property_set></crm_config>"

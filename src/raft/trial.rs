@@ -1,45 +1,48 @@
-//! A configuration on trial: unless somebody confirms it in time, what it changed is taken back. It is part of the
-//! replicated state, so that it ends although the shell, the node or the leader that began it is gone.
+//! Unconfirmed configuration changes, which are rolled back unless confirmed in time. The pending
+//! change is part of the replicated state, so the rollback happens even if the shell, node or
+//! leader that started it is gone.
 //!
-//! What others changed meanwhile stays. Only where that can't be, because it hangs on what is taken back, does the whole
-//! configuration return as it was, with the nodes that are members now.
+//! Other changes made in the meantime are kept. Only if they depend on the rolled-back change is
+//! the whole previous configuration restored, with the current nodes.
 
 use serde::{Deserialize, Serialize};
 
 use crate::cib::{self, Cib, Command, Op, Patch, Target};
 use crate::xml::Element;
 
-/// The shortest and the longest time that somebody may take to confirm.
+/// Allowed range of the confirmation timeout, in seconds.
 pub(crate) const WITHIN_S: std::ops::RangeInclusive<u64> = 1..=7 * 86_400;
 
-/// A change that waits to be confirmed.
+/// A change awaiting confirmation.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Trial {
     /// The number of the change in the history.
     pub number: u64,
-    /// Seconds since 1970 when it was made.
+    /// Unix time of the change, in seconds.
     pub since_s: i64,
-    /// Seconds since 1970 when it is taken back.
+    /// Unix time of the automatic rollback, in seconds.
     pub until_s: i64,
-    /// Who made it.
+    /// The user who made the change.
     pub user: String,
-    /// On which node.
+    /// The node on which it was made.
     pub node: String,
-    /// What was said about it.
+    /// The user's comment.
     pub comment: String,
-    /// `<configuration>` before it.
+    /// `<configuration>` before the change.
     pub before: Element,
-    /// `<configuration>` after it.
+    /// `<configuration>` after the change.
     pub after: Element,
 }
 
 impl Trial {
-    /// For how many seconds it waits to be confirmed. Both ends are by the clock of whoever made it.
+    /// Returns the confirmation timeout in seconds. Both timestamps come from the originating
+    /// node's clock.
     pub fn lasts_s(&self) -> i64 {
         self.until_s.saturating_sub(self.since_s)
     }
 
-    /// The commands that take it back from this CIB, the best first: each is tried when the one before does not fit.
+    /// Returns the commands that roll the change back in this CIB, best first. Each is tried if the
+    /// previous one fails.
     pub(crate) fn ways_back(&self, cib: &Cib) -> Vec<Command> {
         let with = |configuration: &Element| {
             let mut root = Element::new("cib");
@@ -145,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_confirms_is_taken_back_and_what_others_did_stays() {
+    fn rollback_keeps_unrelated_changes() {
         let mut world = World::new();
         let tried = world.try_out(Command::create("resources", primitive("b")), 60);
         assert_eq!(tried, Outcome::Done(None));
@@ -159,7 +162,7 @@ mod tests {
                 .is_some_and(|why| why.contains("change 2 is still on trial"))
         );
 
-        // A snapshot carries it to a node that was away.
+        // A snapshot carries the pending change to a node that was offline.
         let bytes = save(&world.state, &world.dedup);
         let (restored, _) = restore(&bytes).expect("our own snapshot");
         assert_eq!(restored.trial, world.state.trial);
@@ -178,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_hangs_on_it_goes_with_it_but_new_nodes_stay() {
+    fn rollback_drops_dependent_changes_but_keeps_new_nodes() {
         let mut world = World::new();
         world.try_out(Command::create("resources", primitive("b")), 60);
         assert!(world.write(location("l", "b")));
@@ -189,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_confirmed_stays_and_what_changes_nothing_is_not_tried() {
+    fn confirmed_change_stays_and_no_op_needs_no_confirmation() {
         let mut world = World::new();
         world.try_out(Command::create("resources", primitive("b")), 60);
         assert_eq!(world.end(2, true), Outcome::Done(None));

@@ -1,4 +1,4 @@
-//! openraft, made to measure. No other room sees these types.
+//! Type configuration for openraft. These types are private to this module.
 
 use std::io::Cursor;
 
@@ -8,12 +8,13 @@ use serde::{Deserialize, Serialize};
 use super::vocab::{Answer, Body, ClientWrite, ClusterChange, Level};
 use crate::terms::NodeId;
 
-/// What one log entry carries: the writes which the leader had waiting when it proposed the entry.
+/// Payload of one log entry: the writes that were queued when the leader proposed it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Request(pub(crate) Vec<ClientWrite>);
 
 impl Request {
-    /// The level that it raises the cluster to, if this release does not know that one.
+    /// Returns the level to which this entry raises the cluster, if this release does not support
+    /// it.
     pub(crate) fn beyond_us(&self) -> Option<Level> {
         self.0.iter().find_map(|write| match &write.body {
             Body::Cluster(ClusterChange::Raise { level, .. }) => {
@@ -24,7 +25,7 @@ impl Request {
     }
 }
 
-/// Their answers, in the same order.
+/// The responses to an entry's writes, in the same order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Response(pub(crate) Vec<Answer>);
 
@@ -48,12 +49,13 @@ pub(crate) type SnapshotMeta = openraft::SnapshotMeta<NodeId, EmptyNode>;
 pub(crate) type Metrics = openraft::RaftMetrics<NodeId, EmptyNode>;
 pub(crate) type Core = openraft::Raft<TypeConfig>;
 
-/// The term in which an entry was proposed.
+/// Returns the term in which an entry was proposed.
 pub(crate) fn term_of(id: &LogId) -> u64 {
     id.leader_id.term
 }
 
-/// Where a membership stands, and whether another node than the leader belongs to each majority of it.
+/// For a membership entry, returns its index and whether each of its majorities needs a node other
+/// than the leader.
 pub(crate) fn seats(entry: &Entry) -> Option<(u64, bool)> {
     let openraft::EntryPayload::Membership(membership) = &entry.payload else {
         return None;

@@ -1,4 +1,4 @@
-//! The words of this room. openraft's own types stay behind `types.rs`; nothing here mentions them.
+//! Public types of the Raft module. openraft's own types stay in `types.rs` and do not appear here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -11,28 +11,29 @@ use crate::cib::{self, Cib, Command, Patch};
 use crate::terms::{CrmExit, NodeId, NodeName, Term};
 use crate::xml::Element;
 
-/// What a writer sends. Sent again with the same `client` and `seq` it is answered again, not applied again.
+/// A client's write. A retry with the same `client` and `seq` gets the same response and is not
+/// applied again.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ClientWrite {
-    /// Who writes: drawn once per process of a client.
+    /// Client id, chosen at random once per client process.
     pub client: Uuid,
-    /// Counts the writes of this client, from 1.
+    /// Sequence number of this client's writes, starting at 1.
     pub seq: u64,
-    /// The term in which it is meant, if it is good for that one only: under another leader it is refused, however late it
-    /// arrives there.
+    /// The only term in which the write is valid, if any. In any other term it is rejected, however
+    /// late it arrives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<Term>,
-    /// What is written.
+    /// The content of the write.
     pub body: Body,
 }
 
 impl ClientWrite {
-    /// A write to the CIB.
+    /// Creates a CIB write.
     pub fn cib(client: Uuid, seq: u64, command: Command) -> Self {
         Self::new(client, seq, Body::Cib(Box::new(command)))
     }
 
-    /// A change of the cluster itself.
+    /// Creates a cluster change.
     pub fn cluster(client: Uuid, seq: u64, change: ClusterChange) -> Self {
         Self::new(client, seq, Body::Cluster(change))
     }
@@ -46,7 +47,7 @@ impl ClientWrite {
         }
     }
 
-    /// The same, good for one term only.
+    /// Restricts the write to one term.
     pub fn in_term(self, term: Term) -> Self {
         Self {
             term: Some(term),
@@ -55,148 +56,154 @@ impl ClientWrite {
     }
 }
 
-/// What is written.
+/// The content of a write.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Body {
-    /// A change of the CIB.
+    /// A CIB command.
     Cib(Box<Command>),
-    /// A change of the cluster itself.
+    /// A change to the cluster state outside the CIB.
     Cluster(ClusterChange),
 }
 
-/// A change of what stands beside the CIB. Raft's own membership follows `members`, not the other way round.
+/// A change to the replicated state outside the CIB. Raft's own membership follows `members`, not
+/// the other way round.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum ClusterChange {
-    /// The first write of a new cluster.
+    /// Bootstraps a new cluster; always its first write.
     Found {
-        /// The cluster's name, for people.
+        /// The cluster's display name.
         name: String,
-        /// The cluster's identity, for certificates and data directories.
+        /// The cluster's UUID, used in certificates and data directories.
         uuid: Uuid,
-        /// The node that founds it.
+        /// The bootstrapping node.
         member: Member,
-        /// Seconds since 1970 there.
+        /// Unix time on that node, in seconds.
         now_s: i64,
     },
-    /// A join token was handed out.
+    /// Records a newly issued join token.
     AddToken(TokenRecord),
-    /// A token is withdrawn before its use.
+    /// Revokes an unused token.
     DropToken {
-        /// As in its record.
+        /// Hash of the token's secret.
         hash: String,
     },
-    /// A node shows a token and becomes a member. The answer carries its node id.
+    /// Adds a node that presented a join token. The response contains its node id.
     Join {
-        /// Hash of the secret that it showed.
+        /// Hash of the presented secret.
         hash: String,
-        /// Wall-clock seconds at the node that serves it, compared with the token's expiry.
+        /// Unix time on the node handling the request, compared with the token's expiry.
         now_s: i64,
         /// The node's name.
         name: NodeName,
-        /// Where it listens.
+        /// The node's listen addresses.
         addresses: Vec<SocketAddr>,
-        /// SHA-256 of its public key: a repeated request with the same key gets the same answer.
+        /// SHA-256 of the node's public key. A retry with the same key gets the same response.
         key: String,
-        /// What its program speaks. Written where all members know the word, and then it counts.
+        /// The highest level that the node supports. Written, and enforced, only if all members
+        /// know this field.
         #[serde(default, skip_serializing_if = "Level::is_first")]
         speaks: Level,
     },
-    /// A machine shows a token that was made for a remote node. It becomes no member and gets no id.
+    /// Enrols a remote node that presented a remote token. It does not become a member and gets no
+    /// id.
     Enrol {
-        /// Hash of the secret that it showed.
+        /// Hash of the presented secret.
         hash: String,
-        /// Wall-clock seconds at the node that serves it.
+        /// Unix time on the node handling the request, in seconds.
         now_s: i64,
-        /// SHA-256 of its public key: a repeated request with the same key gets the same answer.
+        /// SHA-256 of the node's public key. A retry with the same key gets the same response.
         key: String,
     },
-    /// A member is taken out. Its id is never used again.
+    /// Removes a member. Its id is never reused.
     Remove {
-        /// Which one.
+        /// The member's id.
         id: NodeId,
-        /// Seconds since 1970 at the node that asks.
+        /// Unix time on the requesting node, in seconds.
         now_s: i64,
     },
-    /// A member gets another role.
+    /// Changes a member's role.
     SetRole {
-        /// Which one.
+        /// The member's id.
         id: NodeId,
-        /// Its new role.
+        /// The new role.
         role: MemberRole,
     },
-    /// Two voters without a witness: a node that has fenced its peer goes on alone, or no more.
+    /// Enables or disables two-node mode, in which one of two voters continues alone after fencing
+    /// the other.
     TwoNode {
-        /// Whether it is on.
+        /// Whether the mode is enabled.
         on: bool,
     },
-    /// A member listens elsewhere.
+    /// Changes a member's listen addresses.
     SetAddresses {
-        /// Which one.
+        /// The member's id.
         id: NodeId,
-        /// Where it listens, the preferred one first.
+        /// The new addresses, preferred first.
         addresses: Vec<SocketAddr>,
     },
-    /// Keys, certificates, authorities.
+    /// Changes keys, certificates or CAs.
     Keys(KeyChange),
-    /// A change of the CIB that is taken back unless it is confirmed in time.
+    /// Applies a CIB change that is rolled back unless it is confirmed in time.
     Try {
         /// The change.
         command: Box<Command>,
-        /// Seconds from the time of the command.
+        /// Confirmation timeout, in seconds from the command's timestamp.
         within_s: u64,
     },
-    /// A trial ends.
+    /// Confirms or rolls back an unconfirmed change.
     EndTrial {
-        /// Which: the number of its change in the history.
+        /// The change's number in the history.
         number: u64,
-        /// The change stays, or is taken back.
+        /// True to confirm the change, false to roll it back.
         keep: bool,
-        /// Who ends it, and why.
+        /// The requester and their comment.
         origin: cib::Origin,
-        /// Seconds since 1970 there.
+        /// Unix time on the requesting node, in seconds.
         now_s: i64,
     },
-    /// All members speak this level: from here on it is used. Nobody writes this while a member does not know the word.
+    /// Raises the cluster level from this entry on. Never written while any member does not know
+    /// this variant.
     Raise {
         /// The new level.
         level: Level,
-        /// What each member has said that it speaks.
+        /// The level that each member reported.
         speaks: Vec<(NodeId, Level)>,
     },
 }
 
-/// What became of a write. The same on every node, because it is computed when the write is applied.
+/// The response to a write. It is computed when the write is applied, so it is the same on every
+/// node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Answer {
-    /// Place in the log.
+    /// Log index of the write.
     pub index: u64,
-    /// Done or refused.
+    /// Whether the write was applied or rejected.
     pub outcome: Outcome,
 }
 
-/// Done or refused.
+/// Whether a write was applied or rejected.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// Applied, with the answer of a CIB command, where it has one.
+    /// Applied, with the CIB command's output, if any.
     Done(Option<Element>),
     /// A member was added.
     Joined {
-        /// Its id.
+        /// The new member's id.
         id: NodeId,
     },
-    /// The CIB refused it, nothing changed.
+    /// Rejected by the CIB; nothing changed.
     Failed(cib::Error),
-    /// The cluster refused it, nothing changed.
+    /// Rejected by the cluster; nothing changed.
     Refused {
-        /// What a tool ends with.
+        /// Exit status for command-line tools.
         exit: CrmExit,
-        /// What was wrong with which object, and the cure.
+        /// The object, the cause and the remedy.
         message: String,
     },
 }
 
 impl Outcome {
-    /// What a tool ends with.
+    /// Returns the exit status for command-line tools.
     pub fn exit(&self) -> CrmExit {
         match self {
             Self::Done(_) | Self::Joined { .. } => CrmExit::OK,
@@ -205,7 +212,7 @@ impl Outcome {
         }
     }
 
-    /// The reason, if it was refused.
+    /// Returns the error message, if the write was rejected.
     pub fn message(&self) -> Option<String> {
         match self {
             Self::Done(_) | Self::Joined { .. } => None,
@@ -215,7 +222,7 @@ impl Outcome {
     }
 }
 
-/// What a member does in the cluster.
+/// A member's role in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MemberRole {
@@ -228,12 +235,12 @@ pub enum MemberRole {
 }
 
 impl MemberRole {
-    /// Does it count for the majority?
+    /// Returns whether this role counts toward quorum.
     pub fn votes(self) -> bool {
         self != Self::Learner
     }
 
-    /// May resources run there?
+    /// Returns whether this role may run resources.
     pub fn runs_resources(self) -> bool {
         self != Self::Witness
     }
@@ -264,100 +271,100 @@ impl std::str::FromStr for MemberRole {
     }
 }
 
-/// A machine that belongs to the cluster.
+/// A member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Its id: small, never used again.
+    /// The node id: a small number that is never reused.
     pub id: NodeId,
-    /// Its name.
+    /// The node name.
     pub name: NodeName,
-    /// Where it listens for peers, the preferred one first.
+    /// Listen addresses for peers, preferred first.
     pub addresses: Vec<SocketAddr>,
-    /// What it does.
+    /// The member's role.
     pub role: MemberRole,
-    /// SHA-256 of the public key with which it joined.
+    /// SHA-256 of the public key with which the member joined.
     pub key: String,
 }
 
-/// What is known of a member's certificate.
+/// Replicated information about a member's certificate.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credential {
-    /// Which of its certificates it is: all before it are refused.
+    /// Generation of the certificate. All earlier generations are rejected.
     pub generation: u64,
-    /// SHA-256 of its public key.
+    /// SHA-256 of the certificate's public key.
     pub key: String,
-    /// SHA-256 of the certificate of who signed it.
+    /// SHA-256 of the issuer's certificate.
     pub issuer: String,
-    /// Until when it is good, in seconds since 1970.
+    /// Expiry as Unix time, in seconds.
     pub until_s: i64,
-    /// Authorities that the member trusts, on its disk.
+    /// The CAs in the member's on-disk trust store.
     #[serde(default)]
     pub trusts: BTreeSet<String>,
 }
 
-/// Somebody whose signature makes a member.
+/// A CA that issues member certificates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuthorityRecord {
-    /// SHA-256 of its certificate.
+    /// SHA-256 of the CA certificate.
     pub fingerprint: String,
-    /// Its certificate.
+    /// The CA certificate in PEM format.
     pub pem: String,
 }
 
-/// A change of keys.
+/// A change to certificates or CAs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyChange {
-    /// A member uses this certificate, on all its connections.
+    /// A member now uses this certificate on all its connections.
     Uses {
-        /// Which one.
+        /// The member's id.
         id: NodeId,
-        /// Its certificate.
+        /// Generation of the certificate.
         generation: u64,
-        /// SHA-256 of its public key.
+        /// SHA-256 of the certificate's public key.
         key: String,
-        /// SHA-256 of the certificate of who signed it.
+        /// SHA-256 of the issuer's certificate.
         issuer: String,
-        /// Until when it is good.
+        /// Expiry as Unix time, in seconds.
         until_s: i64,
     },
-    /// A member trusts these, and will after a restart.
+    /// A member has persisted these CAs as trusted.
     Trusts {
-        /// Which one.
+        /// The member's id.
         id: NodeId,
-        /// SHA-256 of their certificates.
+        /// SHA-256 of each CA certificate.
         authorities: BTreeSet<String>,
     },
-    /// There is a new authority beside the present one.
+    /// Adds a new CA alongside the current one.
     AddAuthority {
-        /// The present one, which the state does not know before the first change.
+        /// The current CA, which is not in the state before the first rotation.
         present: AuthorityRecord,
-        /// The new one.
+        /// The new CA.
         new: AuthorityRecord,
     },
-    /// Nobody needs it any more.
+    /// Removes a CA that is no longer used.
     DropAuthority {
-        /// SHA-256 of its certificate.
+        /// SHA-256 of the CA certificate.
         fingerprint: String,
     },
 }
 
-/// A level, as a number that each release which changes a common rule raises by one.
+/// A cluster level. Each release that changes replicated behaviour increments it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Level(pub u32);
 
 impl Level {
-    /// Of nodes that know of no level, and of a cluster in which there was one.
+    /// The level of releases that predate levels, and of clusters that included one.
     pub const FIRST: Self = Self(1);
-    /// Entries, votes and snapshots are messages with numbered fields, on disk and between nodes.
+    /// Entries, votes and snapshots are encoded as protobuf, on disk and between nodes.
     pub const NUMBERED: Self = Self(2);
-    /// The status section holds the ownership record, and leases carry what a node does when they
-    /// end. The encoding on disk is that of [`Self::NUMBERED`].
+    /// The status section holds the ownership record, and leases carry the node's lease-expiry
+    /// policy. The encoding on disk is that of [`Self::NUMBERED`].
     pub const OWNERSHIP: Self = Self(3);
-    /// The greatest that this release speaks.
+    /// The highest level that this release supports.
     pub const OURS: Self = Self::OWNERSHIP;
 
-    /// Whether it need not be written; serde asks for a reference.
+    /// Returns whether serialization may omit the level; serde requires a reference.
     pub(super) fn is_first(&self) -> bool {
         *self == Self::FIRST
     }
@@ -375,72 +382,75 @@ impl std::fmt::Display for Level {
     }
 }
 
-/// A token that was handed out and not yet used. The secret itself is known only to the one who carries it.
+/// An issued join token. Only its holder knows the secret itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenRecord {
     /// SHA-256 of the secret.
     pub hash: String,
-    /// Seconds since 1970 after which it is worthless.
+    /// Expiry as Unix time, in seconds.
     pub expires_s: i64,
-    /// What the node that uses it will do.
+    /// The role of the node that joins with this token.
     pub role: MemberRole,
-    /// Who used it, once it was used: its key, and the id it got.
+    /// Once the token is used: the node's key and the id it was assigned.
     #[serde(default)]
     pub used: Option<(String, NodeId)>,
-    /// It is for the remote node of this name, and makes no member.
+    /// If set, the token is for the remote node of this name and does not add a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remote: Option<NodeName>,
 }
 
-/// One applied write, as subscribers see it.
+/// One applied write, as delivered to subscribers.
 #[derive(Debug, Clone)]
 pub struct Change {
-    /// Place in the log.
+    /// Log index.
     pub index: u64,
-    /// The CIB before.
+    /// The CIB before the write.
     pub before: Cib,
-    /// The CIB after.
+    /// The CIB after the write.
     pub after: Cib,
-    /// What the command changed; none when it changed nothing, was refused, or the whole state was replaced by a snapshot.
+    /// The resulting patch; `None` if nothing changed, the write was rejected, or a snapshot
+    /// replaced the state.
     pub patch: Option<Arc<Patch>>,
-    /// The write; none when the whole state was replaced by a snapshot.
+    /// The write; `None` if a snapshot replaced the state.
     pub write: Option<Arc<ClientWrite>>,
-    /// Its outcome.
+    /// The write's outcome.
     pub outcome: Option<Outcome>,
-    /// Members were added, removed or changed.
+    /// Whether members were added, removed or changed.
     pub members_changed: bool,
 }
 
 impl Change {
-    /// The whole state was replaced: whatever was derived from earlier changes must be derived again.
+    /// Returns whether the whole state was replaced, so that anything derived from earlier changes
+    /// must be recomputed.
     pub fn is_reset(&self) -> bool {
         self.write.is_none()
     }
 }
 
-/// Who leads, as far as this node knows.
+/// The current leader, as known to this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Leadership {
-    /// The newest term known here.
+    /// The highest term known to this node.
     pub term: Term,
     /// The leader of that term, once known.
     pub leader: Option<NodeId>,
-    /// This node leads, and a majority has confirmed it in this term since the daemon started.
+    /// Whether this node is the leader, confirmed by a majority in this term since the daemon
+    /// started.
     pub mine: bool,
 }
 
-/// How long is long.
+/// Raft timeouts and intervals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timing {
-    /// The leader lets itself be heard this often.
+    /// Interval between the leader's heartbeats.
     pub heartbeat_ms: u64,
-    /// Voters that heard a leader within this time elect no other one.
+    /// Leader lease: a voter that heard a leader within this time votes for no other node.
     pub lease_ms: u64,
-    /// A voter that heard nothing for so long asks the others whether they agree to an election.
+    /// Election timeout: a voter that hears no leader for this long starts a pre-vote.
     pub election_ms: u64,
-    /// Each further voter (by id) waits this much longer, so that they do not all ask at once.
+    /// Extra delay for each further voter (by id), so that they do not all campaign at once.
     pub stagger_ms: u64,
-    /// A write without an answer after this time is answered with "unknown".
+    /// Time after which a write without a response is reported as having an unknown outcome.
     pub write_deadline_ms: u64,
 }
 
@@ -457,7 +467,7 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// All times multiplied, for slow networks.
+    /// Returns the default timing multiplied by `factor`, for slow networks.
     pub fn scaled(factor: u64) -> Self {
         let normal = Self::default();
         Self {
@@ -470,103 +480,103 @@ impl Timing {
     }
 }
 
-/// Why this room could not do what it was asked.
+/// Errors of the Raft module.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// Nothing was written.
+    /// There is no leader; nothing was written.
     #[error("no leader within {0} ms: a majority of the voters must be up and connected")]
     NoLeader(u64),
-    /// It may have been written, or may still be.
+    /// The write timed out. It may have been applied, or may still be.
     #[error("no answer within {0} ms: whether the write takes effect is unknown")]
     Unknown(u64),
-    /// Nothing was written.
+    /// The write is too large; nothing was written.
     #[error("the write has {0} bytes, more than the {1} that are accepted")]
     TooLarge(usize, usize),
-    /// Not on this node's disk.
+    /// This node has no Raft data on disk.
     #[error("this node has not joined a cluster: run `systole init` or `systole join TOKEN`")]
     NotJoined,
-    /// The data directory belongs to somebody else.
+    /// The data directory belongs to another node or cluster.
     #[error("{path} belongs to {found}, but this node is {wanted}; {cure}")]
     Foreign {
-        /// Which file.
+        /// The file.
         path: String,
-        /// Whose it is.
+        /// The identity in the file.
         found: String,
-        /// Whose it should be.
+        /// The expected identity.
         wanted: String,
-        /// What to do.
+        /// The remedy.
         cure: String,
     },
-    /// Bytes on disk are not those that were written.
+    /// Data on disk is corrupt.
     #[error(
         "{path}: {record} is damaged ({detail}); remove this node from the cluster, \
          move its data directory aside and join again"
     )]
     Damaged {
-        /// Which file.
+        /// The file.
         path: String,
-        /// Which record in it.
+        /// The corrupt record.
         record: String,
-        /// How it was noticed.
+        /// How the corruption was detected.
         detail: String,
     },
-    /// What is on disk is sound, and newer than this program.
+    /// Data on disk is intact, but was written by a newer release.
     #[error(
         "{path}: {record} was written by a newer release ({detail}): upgrade this node; its data are sound, keep them"
     )]
     Newer {
-        /// Which file.
+        /// The file.
         path: String,
-        /// Which record in it.
+        /// The unreadable record.
         record: String,
-        /// How that is known.
+        /// How that was detected.
         detail: String,
     },
-    /// The disk does not do what it should.
+    /// A disk operation failed.
     #[error("failed to {action} {path}: {detail}")]
     Disk {
-        /// What was tried.
+        /// The operation.
         action: &'static str,
-        /// On which file.
+        /// The file.
         path: String,
-        /// What the system said.
+        /// The system's error message.
         detail: String,
     },
-    /// Raft stopped after an error that it cannot survive.
+    /// Raft stopped on a fatal error.
     #[error("raft has stopped on this node: {0}")]
     Stopped(String),
-    /// A change of members that cannot be done.
+    /// A membership change was rejected.
     #[error("{0}")]
     Refused(String),
 }
 
-/// How bytes get to the raft room of another node. Made by `rpc`, or by a test.
+/// Delivers Raft messages to other nodes. Implemented by `rpc` and by tests.
 #[async_trait::async_trait]
 pub trait Transport: Send + Sync + 'static {
-    /// Delivers a message of raft itself and returns the answer of [`super::Raft::receive`] over there.
+    /// Delivers a Raft message and returns the reply from the recipient's [`super::Raft::receive`].
     async fn raft(&self, to: NodeId, message: Vec<u8>) -> Result<Vec<u8>, TransportError>;
 
-    /// Tells the transport where members can be found; called after each change.
+    /// Passes the members' addresses to the transport; called after each change.
     fn members(&self, members: &BTreeMap<NodeId, Member>);
 }
 
-/// Why a message did not get through.
+/// Why a message could not be delivered.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum TransportError {
-    /// Certainly not delivered.
+    /// The message was definitely not delivered.
     #[error("node {to} cannot be reached: {why}")]
     Unreachable {
-        /// Whom.
+        /// The recipient.
         to: NodeId,
-        /// Why.
+        /// The cause.
         why: String,
     },
-    /// Perhaps delivered.
+    /// The message may have been delivered.
     #[error("connection to node {to} was lost: {why}")]
     Lost {
-        /// Whom.
+        /// The recipient.
         to: NodeId,
-        /// Why.
+        /// The cause.
         why: String,
     },
 }

@@ -1,4 +1,4 @@
-//! What became of a write.
+//! Protobuf encoding of write responses.
 
 use super::super::vocab::{Answer, Outcome};
 use super::{Numbered, all, each, element, known, must, text};

@@ -1,4 +1,4 @@
-//! The log: places, votes, who votes, entries; and whose store it is.
+//! Protobuf encoding of log ids, votes, memberships, entries and the store's identity.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ impl Numbered for LogId {
     }
 
     fn of_message(message: store::LogId) -> Result<Self, String> {
-        // Of a leader the term alone is kept: there is one in each.
+        // Only the term is stored, since each term has at most one leader.
         let leader = CommittedLeaderId::new(message.term, NodeId::default());
         Ok(Self::new(leader, message.index))
     }
@@ -147,7 +147,7 @@ impl Numbered for Identity {
     }
 }
 
-/// What a snapshot is of, and how long it is.
+/// A snapshot's metadata and its size in bytes.
 impl Numbered for (SnapshotMeta, usize) {
     type Message = store::SnapshotHead;
 

@@ -1,8 +1,11 @@
-//! This room's words as messages with numbered fields (`proto/store.proto`), which older and newer releases read alike: on disk
-//! and between nodes from level 2 on. openraft's own types and ours may change; these messages only grow.
-//! Enters: words of this room and openraft's, to be written or sent; bytes that somebody wrote.
-//! Leaves: bytes; the words in them, or what is in them that this release does not know. That is never guessed.
-//! May touch: nothing.
+//! Protobuf encoding of the Raft types (`proto/store.proto`), used on disk and between nodes from
+//! level 2 on. Older and newer releases can both read it: openraft's types and ours may change, but
+//! the messages are only extended.
+//!
+//! Inputs: values of this module and of openraft to store or send; encoded bytes.
+//! Outputs: bytes; decoded values, or an error naming what this release does not know. Unknown
+//! values are never guessed.
+//! Side effects: none.
 
 mod answer;
 mod entry;
@@ -17,13 +20,13 @@ use uuid::Uuid;
 use crate::wire::store;
 use crate::xml::{self, Element, Limits, write::compact};
 
-/// What has a message.
+/// A type with a protobuf encoding.
 pub(crate) trait Numbered: Sized {
-    /// The message.
+    /// The protobuf message type.
     type Message: Message + Default;
-    /// As a message.
+    /// Converts the value to its message.
     fn to_message(&self) -> Self::Message;
-    /// From a message, or what is in it that this release does not know.
+    /// Converts a message to a value. The error names what this release does not know.
     fn of_message(message: Self::Message) -> Result<Self, String>;
 }
 
@@ -36,17 +39,17 @@ pub(crate) fn decode<T: Numbered>(bytes: &[u8]) -> Result<T, String> {
     T::of_message(message)
 }
 
-/// How records and messages are written.
+/// Encoding of records and messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// As all do that know of no level.
+    /// JSON, as used by releases that predate levels.
     Json,
-    /// As messages with numbered fields.
+    /// Protobuf.
     Numbered,
 }
 
 impl Form {
-    /// The number of a store in which this is the newest form.
+    /// Returns the format number of a store whose newest encoding is this one.
     pub(crate) fn format(self) -> u32 {
         match self {
             Self::Json => 1,
@@ -54,7 +57,7 @@ impl Form {
         }
     }
 
-    /// The other way; none for what is newer.
+    /// Returns the encoding for a format number, or `None` if it is newer than this release.
     pub(crate) fn of(format: u32) -> Option<Self> {
         [Self::Json, Self::Numbered]
             .into_iter()
@@ -71,7 +74,7 @@ impl Form {
     }
 }
 
-/// Reads either form.
+/// Decodes either encoding.
 pub(crate) fn read<T: DeserializeOwned + Numbered>(content: &[u8]) -> Result<T, String> {
     match is_json(content) {
         true => serde_json::from_slice(content).map_err(|e| e.to_string()),
@@ -79,12 +82,13 @@ pub(crate) fn read<T: DeserializeOwned + Numbered>(content: &[u8]) -> Result<T, 
     }
 }
 
-/// A message never begins like an object or a list of JSON: these would be marks of groups, which are not in use any more.
+/// Returns whether the content is JSON. A protobuf message never starts with `{` or `[`: those
+/// would be tags of the deprecated group type.
 pub(crate) fn is_json(content: &[u8]) -> bool {
     matches!(content.first(), Some(b'{' | b'['))
 }
 
-/// The format that a store or a snapshot begins with; what follows need not be understood for it.
+/// Returns the format number at the start of a store or snapshot, without decoding the rest.
 pub(crate) fn format_of(bytes: &[u8]) -> Result<u32, String> {
     let head = store::Head::decode(bytes).map_err(|e| e.to_string())?;
     Ok(head.format)
@@ -102,7 +106,7 @@ fn all<T: Numbered>(messages: Vec<T::Message>) -> Result<Vec<T>, String> {
     messages.into_iter().map(T::of_message).collect()
 }
 
-/// What must be there, by its name.
+/// Returns a required value, or an error that names it.
 fn known<T>(value: Option<T>, what: &str) -> Result<T, String> {
     value.ok_or_else(|| format!("it holds {what} that this release does not know"))
 }

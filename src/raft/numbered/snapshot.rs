@@ -1,4 +1,4 @@
-//! The replicated state.
+//! Protobuf encoding of the replicated state.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What raft rooms say to each other, and what two nodes know of each other.
+//! Protobuf encoding of Raft messages and of the two-node protocol.
 
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
@@ -30,7 +30,7 @@ impl Numbered for Message {
                 vote: Some(rpc.vote.to_message()),
                 last: rpc.last_log_id.as_ref().map(Numbered::to_message),
             }),
-            // How long it is shows when it arrives.
+            // The size is left at 0; the recipient sees it from the data.
             Self::Snapshot(vote, meta) => Is::Snapshot(store::Snapshot {
                 vote: Some(vote.to_message()),
                 head: Some((meta.clone(), 0).to_message()),
@@ -85,7 +85,7 @@ impl Numbered for Reply {
 
     fn to_message(&self) -> store::Reply {
         use store::reply::Reply as Is;
-        // Why something failed there is for this node's log alone.
+        // A remote error is only logged, so it is sent as text.
         let failed = |why: &dyn std::fmt::Display| Is::Refused(why.to_string());
         let reply = match self {
             Self::Append(Ok(response)) => Is::Appended(appended(response)),

@@ -1,4 +1,4 @@
-//! Every word comes back from its message as it was, and what a message lacks is no guess.
+//! Tests that every value round-trips through protobuf, and that unknown values are rejected.
 
 use std::collections::BTreeSet;
 
@@ -49,7 +49,7 @@ fn command() -> Command {
 }
 
 #[test]
-fn changes_of_the_cluster_come_back_as_they_were() {
+fn cluster_changes_round_trip() {
     let authority = |name: &str| AuthorityRecord {
         fingerprint: name.into(),
         pem: format!("pem of {name}"),
@@ -135,7 +135,7 @@ fn changes_of_the_cluster_come_back_as_they_were() {
 }
 
 #[test]
-fn commands_come_back_as_they_were() {
+fn commands_round_trip() {
     let ops = [
         Op::Query,
         Op::Create,
@@ -158,7 +158,7 @@ fn commands_come_back_as_they_were() {
 }
 
 #[test]
-fn answers_come_back_as_they_were() {
+fn responses_round_trip() {
     let version = |epoch| Version {
         admin_epoch: 0,
         epoch,
@@ -205,8 +205,8 @@ fn answers_come_back_as_they_were() {
 }
 
 #[test]
-fn a_word_that_is_not_known_is_named() {
-    // Field 99 of a change.
+fn unknown_variant_is_named_in_the_error() {
+    // Unknown field 99 of a cluster change.
     let change = store::ClusterChange::decode(&[0x9a, 0x06, 0][..]).expect("skipped");
     let error = ClusterChange::of_message(change).expect_err("no guess");
     assert!(
@@ -222,7 +222,7 @@ fn a_word_that_is_not_known_is_named() {
 
 proptest! {
     #[test]
-    fn places_votes_and_proofs_come_back(term: u64, index: u64, id: Option<u32>, yes: bool, text: String) {
+    fn log_ids_votes_and_proofs_round_trip(term: u64, index: u64, id: Option<u32>, yes: bool, text: String) {
         let place = LogId::new(openraft::CommittedLeaderId::new(term, NodeId(0)), index);
         same(&place);
         let leader_id = openraft::LeaderId { term, voted_for: id.map(NodeId) };

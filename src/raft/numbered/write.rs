@@ -1,4 +1,4 @@
-//! What is written: commands to the CIB, changes of the cluster.
+//! Protobuf encoding of writes: CIB commands and cluster changes.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! Three nodes in one process. The switchboard between them can cut and delay.
+//! Three nodes in one process, on a simulated network that can drop and delay messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,9 +31,9 @@ type Filter = Box<dyn Fn(NodeId, NodeId, &[u8]) -> bool + Send>;
 struct Switchboard {
     nodes: Mutex<BTreeMap<NodeId, Raft>>,
     cut: Mutex<BTreeSet<NodeId>>,
-    /// Answers from this node are lost after it has acted.
+    /// Nodes that process requests but whose responses are lost.
     mute: Mutex<BTreeSet<NodeId>>,
-    /// Long messages take so many milliseconds.
+    /// Delay of large messages, in milliseconds.
     slow_ms: AtomicU64,
     /// Messages that are not delivered.
     drops: Mutex<Option<Filter>>,
@@ -66,7 +66,7 @@ impl Transport for Line {
         if slow_ms > 0 && message.len() > 200_000 {
             sleep(Duration::from_millis(slow_ms)).await;
         }
-        // As over a real wire, the other side goes on when this one gives up.
+        // As on a real network, the receiver continues if the sender times out.
         let answer = tokio::spawn(async move { node.receive(from, &message).await });
         let answer = answer.await.map_err(|_| dead("stopped"))?;
         if cut(to) || self.board.mute.lock().expect("ok").contains(&to) {
@@ -82,14 +82,14 @@ impl Transport for Line {
 }
 
 struct Cluster {
-    /// Patient enough for a machine that builds something else at the same time.
+    /// Timeouts long enough for a machine that is busy with a build.
     timing: Timing,
     board: Arc<Switchboard>,
     dirs: BTreeMap<NodeId, TempDir>,
 }
 
 impl Cluster {
-    /// The founder alone.
+    /// Bootstraps a single-node cluster.
     async fn found() -> Self {
         let cluster = Self {
             timing: Timing::scaled(3),
@@ -148,7 +148,8 @@ impl Cluster {
             })
             .await;
         if role.votes() {
-            // In the middle of the change, the old voters' majority counts as well.
+            // Wait for the joint configuration to end, since it also needs a majority of the old
+            // voters.
             let votes = || {
                 let metrics = any.inner.core().metrics().borrow().clone();
                 let joint = metrics
@@ -194,7 +195,7 @@ impl Cluster {
         Ok(raft)
     }
 
-    /// Stops a node as if it had crashed: nobody is told.
+    /// Stops a node as if it had crashed, without notifying the others.
     async fn kill(&self, id: NodeId) {
         let node = self.board.nodes.lock().expect("ok").remove(&id);
         node.expect("running").shutdown().await;
@@ -240,7 +241,7 @@ fn join(hash: &str, now_s: i64, name: &str, key: &str) -> ClusterChange {
     }
 }
 
-/// Adds one to a counter in the CIB, so that what is applied twice can be seen.
+/// Increments a counter in the CIB, which reveals writes that are applied twice.
 fn count() -> Command {
     let pair = Element::new("nvpair")
         .with("id", "count")
@@ -273,7 +274,7 @@ fn done(answer: &Answer) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_writes_and_reads_and_the_loss_of_the_leader_is_survived() {
+async fn all_nodes_read_and_write_and_survive_leader_loss() {
     let cluster = Cluster::of_three().await;
     for id in 1..=3 {
         let node = cluster.node(NodeId(id));
@@ -327,7 +328,7 @@ async fn every_node_writes_and_reads_and_the_loss_of_the_leader_is_survived() {
             > before
     );
 
-    // What the old coordinator wanted is nothing that the new one should have.
+    // A write from the old coordinator's term must be rejected.
     let late = node.propose_in(old_term, set("word", "late")).await;
     assert!(!done(&late.expect("answered")));
     assert_eq!(
@@ -345,7 +346,7 @@ async fn every_node_writes_and_reads_and_the_loss_of_the_leader_is_survived() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_takes_longer_than_a_lease_arrives_and_the_leader_stays() {
+async fn message_slower_than_a_lease_arrives_without_leader_change() {
     let cluster = Cluster::of_three().await;
     let leader = cluster.wait_leader().await;
     let node = cluster.node(leader);
@@ -362,7 +363,7 @@ async fn what_takes_longer_than_a_lease_arrives_and_the_leader_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_counts_before_it_is_on_the_leaders_disk_and_one_that_hangs_costs_the_lead() {
+async fn commit_waits_for_the_leaders_disk_and_a_stalled_leader_is_replaced() {
     let cluster = Cluster::of_three().await;
     let old = cluster.wait_leader().await;
     let node = cluster.node(old);
@@ -377,7 +378,7 @@ async fn nothing_counts_before_it_is_on_the_leaders_disk_and_one_that_hangs_cost
     let others: Vec<Raft> = others.map(|id| cluster.node(id)).collect();
     let have = || others.iter().all(|other| other.inner.log.last() > before);
     cluster.until("the others have the entry", have).await;
-    // Time enough for their word to arrive, and far too little for an election.
+    // Long enough for their acknowledgements to arrive, and far too short for an election.
     sleep(Duration::from_millis(300)).await;
     let counted = Some("1".to_owned());
     assert!(
@@ -406,7 +407,7 @@ async fn nothing_counts_before_it_is_on_the_leaders_disk_and_one_that_hangs_cost
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_with_an_older_disk_harms_nobody_and_catches_up() {
+async fn member_with_a_restored_disk_catches_up() {
     let cluster = Cluster::of_three().await;
     let leader = cluster.wait_leader().await;
     let node = cluster.node(leader);
@@ -443,7 +444,7 @@ async fn a_member_with_an_older_disk_harms_nobody_and_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_disk_fails_stops_and_says_why() {
+async fn leader_stops_with_the_reason_when_its_disk_fails() {
     let cluster = Cluster::of_three().await;
     let old = cluster.wait_leader().await;
     let node = cluster.node(old);
@@ -465,7 +466,7 @@ async fn a_leader_whose_disk_fails_stops_and_says_why() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_is_applied_once_although_it_is_repeated_over_changes_of_leader() {
+async fn write_retried_across_leader_changes_is_applied_once() {
     let cluster = Cluster::of_three().await;
     let first = cluster.any();
     assert!(done(
@@ -476,7 +477,7 @@ async fn a_write_is_applied_once_although_it_is_repeated_over_changes_of_leader(
     for round in 0..6_u64 {
         let leader = cluster.wait_leader().await;
         let other = NodeId(leader.0 % 3 + 1);
-        // The leader acts, but its answers are lost; then it is gone.
+        // The leader applies the write, but its responses are lost; then it is disconnected.
         cluster.board.mute.lock().expect("ok").insert(leader);
         let writer = cluster.node(other);
         let write = ClientWrite::cib(client, round + 1, count());
@@ -488,7 +489,7 @@ async fn a_write_is_applied_once_although_it_is_repeated_over_changes_of_leader(
         let answer = task.await.expect("no panic").expect("another one leads");
         assert!(done(&answer), "{answer:?}");
         written += 1;
-        // And once more by a client that did not trust the answer.
+        // The client retries once more after the response.
         assert_eq!(writer.write(write).await.expect("remembered"), answer);
         assert_eq!(value(&writer, "count"), Some(written.to_string()));
         cluster.board.cut.lock().expect("ok").clear();
@@ -497,7 +498,7 @@ async fn a_write_is_applied_once_although_it_is_repeated_over_changes_of_leader(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_cut_off_neither_writes_nor_disturbs_on_return() {
+async fn partitioned_node_cannot_write_and_does_not_disrupt_on_return() {
     let cluster = Cluster::of_three().await;
     let leader = cluster.wait_leader().await;
     let lonely = cluster.node(NodeId(leader.0 % 3 + 1));
@@ -514,7 +515,7 @@ async fn a_node_that_was_cut_off_neither_writes_nor_disturbs_on_return() {
         "no election for nothing"
     );
 
-    // A leader that is cut off stops leading by itself, and its writes are not acknowledged.
+    // A partitioned leader steps down by itself, and its writes are not acknowledged.
     cluster.board.cut.lock().expect("ok").insert(leader);
     let deposed = cluster.node(leader);
     let write = deposed.propose(set("lost", "1")).await;
@@ -532,7 +533,7 @@ async fn a_node_that_was_cut_off_neither_writes_nor_disturbs_on_return() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_come_by_token_once_and_go() {
+async fn join_tokens_are_single_use_and_members_can_be_removed() {
     let cluster = Cluster::of_three().await.join(MemberRole::Learner).await;
     let node = cluster.node(NodeId(2));
     let refused = |answer: Answer, text: &str| {
@@ -614,7 +615,7 @@ async fn members_come_by_token_once_and_go() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fresh_learner_gets_a_snapshot_and_a_restart_starts_from_one() {
+async fn new_learner_and_restarted_node_start_from_a_snapshot() {
     let cluster = Cluster::found().await;
     let first = cluster.node(NodeId(1));
     for round in 0..1400 {
@@ -645,7 +646,7 @@ async fn a_fresh_learner_gets_a_snapshot_and_a_restart_starts_from_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_is_handed_over_on_request() {
+async fn leadership_is_transferred_on_request() {
     let cluster = Cluster::of_three().await;
     let leader = cluster.wait_leader().await;
     let to = NodeId(leader.0 % 3 + 1);

@@ -1,4 +1,4 @@
-//! Files that are not what was written: every one is refused by name, none is served.
+//! Corrupt store files: each is rejected with an error that names it, and its data is never served.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
@@ -53,7 +53,7 @@ async fn filled(dir: &Path) {
     store.close();
 }
 
-/// What the store says about itself, as text, or its error.
+/// Returns the store's contents as text, or the error from opening it.
 fn contents(dir: &Path) -> Result<String, Error> {
     let (store, contents) = Store::open_with_contents(dir, Some(&identity(1)))?;
     let log = store.read_log(0, u64::MAX);
@@ -71,14 +71,14 @@ fn copy(from: &Path) -> TempDir {
 }
 
 #[tokio::test]
-async fn a_flipped_bit_anywhere_is_named_or_harmless() {
+async fn any_flipped_bit_is_reported_or_harmless() {
     let whole = TempDir::new().expect("a temporary directory");
     filled(whole.path()).await;
     let sound = contents(copy(whole.path()).path()).expect("sound");
     let bytes = std::fs::metadata(whole.path().join("raft.redb"))
         .expect("there")
         .len();
-    // redb panics on some of these; the verdict counts, not the noise.
+    // redb panics on some of these flips; silence the panic output.
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| {}));
     let (mut named, mut place) = (0, 12_345_u64);
@@ -87,7 +87,7 @@ async fn a_flipped_bit_anywhere_is_named_or_harmless() {
         place = place
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
-        // Half of the flips where redb keeps its header.
+        // Aim a share of the flips at redb's header.
         let at = if turn % 4 == 0 {
             (place >> 20) % 320
         } else {
@@ -123,7 +123,7 @@ async fn a_flipped_bit_anywhere_is_named_or_harmless() {
 }
 
 #[tokio::test]
-async fn a_torn_file_is_named() {
+async fn truncated_file_is_reported() {
     let whole = TempDir::new().expect("a temporary directory");
     filled(whole.path()).await;
     let path = whole.path().join("raft.redb");
@@ -142,9 +142,9 @@ async fn a_torn_file_is_named() {
     std::panic::set_hook(hook);
 }
 
-/// An older copy of the file is sound in itself. The tail knows that there was more.
+/// An older copy of the file is self-consistent; only the tail file reveals the lost commit.
 #[tokio::test]
-async fn a_lost_commit_is_noticed() {
+async fn lost_commit_is_detected() {
     let dir = TempDir::new().expect("a temporary directory");
     Store::create(dir.path(), identity(1)).expect("created");
     let old = copy(dir.path());
@@ -164,9 +164,9 @@ async fn a_lost_commit_is_noticed() {
     );
 }
 
-/// The machine stopped in the middle: the file was not closed, and comes back as it was.
+/// Simulates a crash by copying the file while it is still open.
 #[tokio::test]
-async fn an_unclean_end_loses_nothing() {
+async fn unclean_shutdown_loses_nothing() {
     let dir = TempDir::new().expect("a temporary directory");
     Store::create(dir.path(), identity(1)).expect("created");
     let store = Store::open(dir.path(), Some(&identity(1))).expect("opened");
@@ -181,9 +181,10 @@ async fn an_unclean_end_loses_nothing() {
     assert!(text.contains("log: Some((0, 2))"), "{text}");
 }
 
-/// openraft has the log cut when it has handed over a snapshot, and does not wait until that is on disk.
+/// openraft purges the log after handing over a snapshot, without waiting until the snapshot is on
+/// disk.
 #[tokio::test]
-async fn the_log_is_there_until_the_snapshot_in_its_place_is() {
+async fn log_is_kept_until_its_replacement_snapshot_is_written() {
     use openraft::storage::RaftLogStorage;
 
     let dir = TempDir::new().expect("a temporary directory");
@@ -200,7 +201,7 @@ async fn the_log_is_there_until_the_snapshot_in_its_place_is() {
         "{text}"
     );
 
-    // With the snapshot, all of it happens at once.
+    // The snapshot, the purge and the append are committed together.
     let follows = store.clone();
     let after =
         tokio::spawn(async move { follows.write_wait(Write::Append(vec![entry(31)])).await });
@@ -217,9 +218,9 @@ async fn the_log_is_there_until_the_snapshot_in_its_place_is() {
     assert!(text.contains("log: Some((31, 31))"), "{text}");
 }
 
-/// As earlier releases left it, when they lost power while they took a snapshot.
+/// Earlier releases left this state after a power loss while installing a snapshot.
 #[tokio::test]
-async fn a_log_without_a_beginning_is_named() {
+async fn purged_log_without_a_snapshot_is_reported() {
     let dir = TempDir::new().expect("a temporary directory");
     Store::create(dir.path(), identity(1)).expect("created");
     super::super::records::cut_without_snapshot(dir.path(), 30);
@@ -232,7 +233,7 @@ async fn a_log_without_a_beginning_is_named() {
 }
 
 #[tokio::test]
-async fn a_newer_store_is_no_damaged_one() {
+async fn newer_store_is_not_reported_as_damaged() {
     let dir = TempDir::new().expect("a temporary directory");
     filled(dir.path()).await;
     let newer = copy(dir.path());
@@ -246,7 +247,7 @@ async fn a_newer_store_is_no_damaged_one() {
         "{error}"
     );
 
-    // What redb says of a file in a layout that it does not know, or no more.
+    // redb file formats that are too old or too new.
     for (layout, expected) in [
         (2, "start the release before this one"),
         (4, "upgrade this node"),
@@ -265,9 +266,10 @@ async fn a_newer_store_is_no_damaged_one() {
     }
 }
 
-/// The level rises while the store is open: what is there stays readable, and what comes is of the new form.
+/// The level rises while the store is open: existing records stay readable, and new ones use the
+/// new encoding.
 #[tokio::test]
-async fn a_store_is_raised_in_one_commit_and_goes_on() {
+async fn store_is_upgraded_in_one_commit_and_stays_usable() {
     let dir = TempDir::new().expect("a temporary directory");
     filled(dir.path()).await;
     let before = contents(dir.path()).expect("sound");
@@ -292,7 +294,7 @@ async fn a_store_is_raised_in_one_commit_and_goes_on() {
 }
 
 #[tokio::test]
-async fn data_of_others_is_refused() {
+async fn rejects_another_nodes_data() {
     let dir = TempDir::new().expect("a temporary directory");
     let missing = Store::open(dir.path(), Some(&identity(2))).expect_err("not there");
     assert!(missing.to_string().contains("it is missing"), "{missing}");

@@ -1,12 +1,14 @@
-//! Every interleaving of two nodes up to a bound: the machine as it is, over a small model of raft, disks, fence devices
-//! and wires. What may go wrong is counted (so many crashes, cuts, lost results, ...); everything else happens in any order.
+//! Bounded model checker for two nodes. It runs the real state machine over a small model of Raft,
+//! disks, fence devices and the network. The number of faults is bounded (crashes, partitions, lost
+//! results, ...); everything else happens in any order.
 //!
-//! Looked at in each state:
-//! - a sole voter that leads is the only one that runs anything, but for what it let its learner run itself;
-//! - never are both sole voters, as their disks have it;
-//! - whoever leads has every acknowledged write;
-//! - when faults stop, both are back as voters with equal logs, and writes are acknowledged;
-//! - a node that may fence its peer, and has it fenced, leads alone; so does a sole voter that starts.
+//! Properties checked in every state:
+//! - a leading sole voter is the only node that runs resources, except those it assigned to its
+//!   learner;
+//! - the two nodes are never both sole voters on disk;
+//! - the leader has every acknowledged write;
+//! - once faults stop, both nodes become voters with equal logs, and writes are acknowledged;
+//! - a node that may fence its peer and succeeds leads alone, as does a sole voter that restarts.
 
 use std::collections::BTreeSet;
 
@@ -15,35 +17,35 @@ use indexmap::IndexSet;
 use super::vocab::{Effect, Event, Phase, Place, Proof, Seat};
 use super::{Hello, Machine, next_term};
 
-/// How much may happen.
+/// Limits on the events in one run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Bound {
-    /// Nodes that lose their power, or die.
+    /// Node crashes or power losses.
     pub(super) crashes: u8,
-    /// One direction of the wire that is cut (two for a whole cable).
+    /// One-way link failures (two for a full partition).
     pub(super) cuts: u8,
-    /// Writes of clients.
+    /// Client writes.
     pub(super) writes: u8,
     /// Elections.
     pub(super) elections: u8,
-    /// Shots at a peer.
+    /// Fencing attempts.
     pub(super) shots: u8,
-    /// Shots whose result is unknown; they may hit, at once, later or never.
+    /// Fencing attempts with an unknown result; they may take effect at once, later or never.
     pub(super) lost_shots: u8,
-    /// Shots at a peer that answers.
+    /// Fencing attempts against a peer that is responding.
     pub(super) false_alarms: u8,
-    /// Persons who vouch for a node being off. They tell the truth.
+    /// Manual confirmations that a node is off. They are always true.
     pub(super) confirmations: u8,
-    /// Nodes that are stopped as they should be.
+    /// Clean shutdowns.
     pub(super) leaves: u8,
-    /// Elections that end with nothing but a newer term.
+    /// Elections that only raise the term.
     pub(super) lost_votes: u8,
-    /// States after which the search is given up.
+    /// Number of states after which the search is abandoned.
     pub(super) states: usize,
 }
 
 impl Bound {
-    /// Nothing happens.
+    /// No faults.
     pub(super) const NONE: Self = Self {
         crashes: 0,
         cuts: 0,
@@ -59,16 +61,16 @@ impl Bound {
     };
 }
 
-/// What was found.
+/// The result of a search.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Report {
-    /// Different states that were looked at.
+    /// Number of distinct states visited.
     pub(super) states: usize,
-    /// Everything within the bound was looked at.
+    /// Whether every state within the bound was visited.
     pub(super) complete: bool,
-    /// What is wrong, and the steps that lead there.
+    /// The violation, if any, and the steps that lead to it.
     pub(super) wrong: Option<(String, Vec<String>)>,
-    /// Phases in which a node was seen.
+    /// The phases that any node reached.
     pub(super) phases: BTreeSet<Phase>,
 }
 
@@ -86,7 +88,7 @@ struct Entry {
     what: What,
 }
 
-/// What is being written.
+/// The pending disk write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Disk {
     Nothing,
@@ -97,37 +99,37 @@ enum Disk {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Node {
     log: Vec<Entry>,
-    /// How much of it is on disk. What a leader replicates may not be on its own disk yet; that matters for one entry only,
-    /// the one by which a sole voter makes its peer a voter again.
+    /// Number of entries on disk. A leader may replicate entries that are not yet on its own disk;
+    /// this matters only for the entry by which a sole voter makes its peer a voter again.
     synced: usize,
     vote: u8,
-    /// None while it is down.
+    /// `None` while the node is down.
     machine: Option<Machine>,
     life: u8,
     disk: Disk,
     leads: bool,
-    /// It may run resources, because this node let it in this term.
+    /// The leader and term that allowed this node to run resources.
     runs: Option<(usize, u8)>,
-    /// The newest term that the peer named.
+    /// The highest term that the peer reported.
     peer_term: u8,
 }
 
-/// A fence device at work.
+/// A fencing attempt in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Shot {
     life: u8,
     number: u64,
     fired: bool,
-    /// Nobody waits for its result any more.
+    /// Whether the requester has stopped waiting for the result.
     orphan: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct World {
     nodes: [Node; 2],
-    /// Nothing gets from this node to the other.
+    /// Whether the link from this node to the other is down.
     cut: [bool; 2],
-    /// An answer on its way to this node: for which life, and what.
+    /// A response in flight to this node, with the incarnation that it is for.
     answers: [Option<(u8, Hello)>; 2],
     shots: [Vec<Shot>; 2],
     acked: u8,
@@ -161,7 +163,7 @@ enum Step {
     Leave(usize),
 }
 
-/// Looks at everything within the bound, or until something is wrong.
+/// Explores every state within the bound, stopping at the first violation.
 pub(super) fn explore(bound: Bound) -> Report {
     let mut known: IndexSet<World> = IndexSet::new();
     let mut from: Vec<(usize, Option<Step>)> = vec![(0, None)];
@@ -242,14 +244,14 @@ impl Node {
         found.map_or(What::Both, |entry| entry.what)
     }
 
-    /// What it says of itself.
+    /// Returns the state that this node reports to its peer.
     fn hello(&self) -> Option<Hello> {
         let hello = self.machine.as_ref()?.hello(u64::from(self.vote));
         let written = (self.config().1.index as usize) < self.synced;
         Some(if written { hello } else { hello.unwritten() })
     }
 
-    /// The newest entry that says who votes.
+    /// Returns the latest membership entry.
     fn config(&self) -> (What, Place) {
         let found = self
             .log
@@ -273,7 +275,7 @@ fn writes(log: &[Entry]) -> u8 {
 }
 
 impl World {
-    /// Both are up, know each other and have a leader.
+    /// Creates a world in which both nodes are up, in contact and have a leader.
     fn new(left: Bound) -> Self {
         let node = || Node {
             log: vec![Entry {
@@ -321,7 +323,7 @@ impl World {
             return;
         };
         let mut effects = Vec::new();
-        // Only a confirmation can be refused, and then nothing follows.
+        // Only a confirmation can be rejected, and then it has no effects.
         let _ = machine.step(event, &mut effects);
         for effect in effects {
             match effect {
@@ -371,7 +373,8 @@ impl World {
         }
     }
 
-    /// The log with the newer end, for the one that asks for a vote.
+    /// Returns whether `x` can win an election, which requires a log at least as up to date as its
+    /// peer's.
     fn can_elect(&self, x: usize) -> bool {
         let (node, peer) = (&self.nodes[x], &self.nodes[1 - x]);
         if self.left.elections == 0 || !node.open() || node.leads {
@@ -430,7 +433,8 @@ impl World {
             may(!node.up(), Step::Boot(x));
             may(!self.cut[x] && left.cuts > 0, Step::Cut(x));
             may(self.cut[x], Step::Heal(x));
-            // The truth: the other one is off, and did not go on alone since this one was with it.
+            // A confirmation is true if the peer is off and has not continued alone since their
+            // last contact.
             let true_word = !peer.up() && peer.config().1 <= node.config().1;
             may(
                 node.up() && left.confirmations > 0 && true_word,
@@ -603,8 +607,8 @@ impl World {
         }
     }
 
-    /// One entry further; what the other one has instead is dropped. Like raft, it takes entries of one term and
-    /// place for the same.
+    /// Replicates one more entry, dropping the follower's conflicting ones. As in Raft, entries
+    /// with the same term and index are considered equal.
     fn replicate(&mut self, x: usize) {
         let y = 1 - x;
         if self.nodes[y].vote > self.nodes[x].vote {
@@ -636,9 +640,9 @@ impl World {
         self.nodes[y].runs = Some((x, term));
     }
 
-    /// What must never be so.
+    /// Checks the safety properties.
     fn wrong(&self) -> Option<String> {
-        // Whoever is up: the other one goes on as soon as it starts.
+        // This applies even to a node that is down, since it continues alone as soon as it starts.
         let sole = |x: usize| self.nodes[x].config_on_disk() == What::Sole(x);
         if sole(0) && sole(1) {
             return Some("both are sole voters, as their disks have it".into());
@@ -670,7 +674,7 @@ impl World {
         None
     }
 
-    /// What must come to an end.
+    /// Checks the liveness properties.
     fn stuck(&self) -> Option<String> {
         for x in 0..2 {
             let node = &self.nodes[x];

@@ -1,51 +1,56 @@
-//! Who may go on alone, as told to a colleague. Both voters have every acknowledged write, so either could go on; what
-//! must not happen is that both do, or that one does which lacks what the other has acknowledged alone.
+//! State machine that decides which of two voters may continue alone. Both have every acknowledged
+//! write, so either could. It must never happen that both continue, or that one continues without
+//! the writes that the other acknowledged alone.
 //!
 //! ```text
-//!             start: both vote                    start: sole voter
-//!                  |                                     |
-//!              Waiting --- a person confirms ---.        |
-//!     answer of    |                            |        |
-//!     the peer     v          silent            v        v
+//!            start: both vote                      start: sole voter
+//!                  |                                      |
+//!              Waiting --- operator confirms ---.         |
+//!     peer         |                            |         |
+//!     responds     v      unresponsive          v         v
 //!    .------- Together -----> Fencing ----> Deciding -> Alone
-//!    |             ^             | failed       ^ dead     | the peer is back, caught up, and votes again
-//!    v             '-------------'                         v
-//! Following                                             Together
-//! (the peer's log is newer, or it goes on alone)
+//!    |             ^             | failed       ^ dead    | the peer returns, catches up
+//!    v             '-------------'                        v and votes again
+//! Following                                            Together
+//! (the peer's log is newer, or it continues alone)
 //! ```
 //!
-//! - *Fencing is for one life of the peer.* As soon as another life of it speaks, the result of a shot that is under
-//!   way says nothing: the peer may have come back after it.
-//! - *While a shot is under way, nothing the peer says counts* (the gate is shut): a peer that is declared dead a moment
-//!   later must not have had a part in anything meanwhile.
-//! - *Who starts waits.* It may have been fenced, and the peer may have gone on alone. It waits for an answer of its peer,
-//!   or for a person. A proof from before a crash is void: the peer may have been told to go on since.
-//! - *Only who has the newer say on who votes may fence.* A peer that came back and is made a voter again has its old
-//!   log, in which it votes, too. Before it has the new entry it lacks what was acknowledged without it.
-//! - *A sole voter that starts goes on*: its peer cannot have a majority without meeting it first.
+//! - *Fencing applies to one incarnation of the peer.* Once another incarnation is heard, the
+//!   result of a pending attempt is ignored: the peer may have restarted after it.
+//! - *Raft traffic is blocked during a fencing attempt* (the gate is closed). A peer that is about
+//!   to be declared dead must not take part in anything meanwhile.
+//! - *A starting node waits* for a response from its peer or for an operator. It may have been
+//!   fenced, and the peer may have continued alone. A proof from before a crash is void, because
+//!   the peer may have been told to continue since.
+//! - *Only a node with the latest membership entry may fence.* A returning peer still has its old
+//!   log, in which it is a voter too. Until it receives the new entry, it lacks the writes
+//!   acknowledged without it.
+//! - *A sole voter continues after a restart*: its peer cannot get a majority without contacting
+//!   it.
 
 use super::vocab::{Effect, Event, Hello, Phase, Place, Proof, Says, Seat};
 use crate::seeded::{Bug, seeded};
 
-/// One node of the two.
+/// The state of one of the two nodes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Machine {
     life: u64,
     seat: Seat,
     place: Place,
     phase: Phase,
-    /// The newest life of the peer that spoke.
+    /// The latest incarnation of the peer that was heard.
     peer: Option<u64>,
-    /// The life that is shot at, and the number of the shot.
+    /// The incarnation being fenced, and the number of the attempt.
     target: (Option<u64>, u64),
-    /// The last shot failed, and the peer has not spoken since.
+    /// Whether the last fencing attempt failed and the peer has not been heard since.
     missed: bool,
-    /// The peer has answered since the pending fencing request was made, and is not silent again.
+    /// Whether the peer has responded since the pending fencing request, and has not timed out
+    /// again.
     returned: bool,
 }
 
 impl Machine {
-    /// A node whose daemon has just started.
+    /// Creates the state of a node whose daemon has just started.
     pub(crate) fn new(life: u64) -> Self {
         Self {
             life,
@@ -59,10 +64,10 @@ impl Machine {
         }
     }
 
-    /// Takes one event; says in `effects` what follows.
+    /// Handles one event and appends the resulting effects to `effects`.
     ///
     /// # Errors
-    /// Only for [`Event::Confirmed`]: why that is not done, and the cure.
+    /// Only for [`Event::Confirmed`]: why it was rejected, and what to do instead.
     pub(crate) fn step(&mut self, event: Event, effects: &mut Vec<Effect>) -> Result<(), String> {
         match event {
             Event::Seated(seat, place) => self.seated(seat, place),
@@ -86,12 +91,12 @@ impl Machine {
         Ok(())
     }
 
-    /// Where it stands.
+    /// Returns the current phase.
     pub(crate) fn phase(&self) -> Phase {
         self.phase
     }
 
-    /// The newest life of the peer that spoke.
+    /// Returns the latest incarnation of the peer that was heard.
     pub(crate) fn peer_life(&self) -> Option<u64> {
         self.peer
     }
@@ -101,7 +106,7 @@ impl Machine {
         self.returned.then_some(self.target.1)
     }
 
-    /// May raft talk to others, stand for election, lead?
+    /// Returns whether Raft may send messages, campaign and lead.
     pub(crate) fn open(&self) -> bool {
         match self.phase {
             Phase::Off | Phase::Following | Phase::Together | Phase::Alone => true,
@@ -113,7 +118,7 @@ impl Machine {
         }
     }
 
-    /// What it says of itself.
+    /// Returns the state that this node reports to its peer.
     pub(crate) fn hello(&self, term: u64) -> Hello {
         let says = match (self.phase, self.seat) {
             (Phase::Deciding, _) if !seeded(Bug::TwoNodeSilentDecision) => Says::Deciding,
@@ -131,7 +136,7 @@ impl Machine {
         }
     }
 
-    /// The log says who votes.
+    /// Handles a change of the voters in the log.
     fn seated(&mut self, seat: Seat, place: Place) {
         let before = std::mem::replace(&mut self.seat, seat);
         self.place = place;
@@ -142,7 +147,7 @@ impl Machine {
             (Seat::Other, _) => Phase::Off,
             (Seat::Sole, _) => Phase::Alone,
             (Seat::Outside, _) => Phase::Following,
-            // Taken in again by this node itself, which has been in every majority since.
+            // This node re-added the peer itself, and has been part of every majority since.
             (Seat::Both, Phase::Alone) => Phase::Together,
             (Seat::Both, Phase::Off) if before == Seat::Other => {
                 match seeded(Bug::TwoNodeStartsAtOnce) {
@@ -154,17 +159,18 @@ impl Machine {
         };
     }
 
-    /// The peer spoke. An answer shows that it hears us, too; a question only that it lives.
+    /// Handles a message from the peer. A response shows that the peer hears this node too; a
+    /// request shows only that it is alive.
     fn heard(&mut self, hello: Hello, answer: bool, effects: &mut Vec<Effect>) {
         self.missed = false;
         let new_life = self.peer.replace(hello.life) != Some(hello.life);
         match self.phase {
             Phase::Off | Phase::Deciding | Phase::Superseded | Phase::Leaving => return,
             Phase::Alone => return self.rival(hello, effects),
-            // A question may have been on its way for long: what it says gives nobody a right.
+            // A request may have been delayed, so its content grants no right to fence.
             Phase::Waiting | Phase::Following if !answer => return,
             Phase::Fencing if self.target.0 == Some(hello.life) => {
-                // Only an answer shows that both directions work.
+                // Only a response shows that both directions work.
                 if answer {
                     self.returned = matches!(hello.says, Says::Both | Says::Outside);
                 }
@@ -179,10 +185,10 @@ impl Machine {
         self.judge(hello, new_life, effects);
     }
 
-    /// What a word of the peer makes of a node that is not alone.
+    /// Applies the peer's reported state to a node that is not alone.
     fn judge(&mut self, hello: Hello, new_life: bool, effects: &mut Vec<Effect>) {
         if hello.says == Says::Leaving {
-            // Only who could have fenced it may take its word for it.
+            // Only a node that may fence the peer may accept its shutdown notice as proof.
             if self.phase == Phase::Together {
                 self.decide(Proof::Left, effects);
             }
@@ -195,17 +201,18 @@ impl Machine {
         let next = match (self.seat, hello.says) {
             (Seat::Outside, _) | (Seat::Both, Says::Sole | Says::Both) if newer => Phase::Following,
             (Seat::Outside, _) => Phase::Following,
-            // It had begun to make this node a voter again, and lost that in a crash.
+            // The peer had started to make this node a voter again, and lost that entry in a crash.
             (Seat::Both, Says::Sole)
                 if self.phase == Phase::Waiting && hello.place < self.place =>
             {
                 Phase::Following
             }
             (Seat::Both, Says::Both | Says::Outside) => Phase::Together,
-            // About to go on without us: wait for the outcome, and fence nobody.
+            // The peer is about to continue alone: wait for the outcome, and do not fence.
             (Seat::Both, Says::Deciding) if self.phase == Phase::Waiting => Phase::Waiting,
             (Seat::Both, Says::Deciding) => Phase::Following,
-            // Said before we were taken in again, or not of this mode; a new life is given no benefit of the doubt.
+            // The message predates this node's return as a voter, or is from outside this mode. For
+            // a new incarnation, assume the worst and follow it.
             (Seat::Both, _) if new_life && self.phase != Phase::Waiting => Phase::Following,
             (Seat::Both, _) if self.phase == Phase::Fencing => Phase::Following,
             _ => self.phase,
@@ -219,7 +226,7 @@ impl Machine {
         self.phase = next;
     }
 
-    /// A sole voter hears of another one: somebody vouched for a death that was none.
+    /// Handles a second sole voter, which means that an operator wrongly confirmed a node as off.
     fn rival(&mut self, hello: Hello, effects: &mut Vec<Effect>) {
         if hello.says == Says::Sole && hello.place > self.place {
             self.phase = Phase::Superseded;
@@ -286,7 +293,7 @@ impl Machine {
         }
     }
 
-    /// The peer is dead. Whoever asks hears so from now on.
+    /// Records that the peer is dead. From now on, this node reports that in its state.
     fn decide(&mut self, proof: Proof, effects: &mut Vec<Effect>) {
         self.phase = Phase::Deciding;
         effects.push(Effect::Say(format!(
@@ -299,9 +306,9 @@ impl Machine {
     }
 }
 
-/// The term in which a node goes on alone: newer than any that it or its peer is known to have seen. (Should the peer
-/// have stood for election since without being heard, its term is newer still; then the sole voter elects itself once
-/// more when it hears of it.)
+/// Returns the term in which a node continues alone: higher than any that it or its peer is known
+/// to have seen. If the peer has since campaigned unheard, its term is higher still; the sole voter
+/// then re-elects itself when it learns of that term.
 pub(crate) fn next_term(mine: u64, peers: u64) -> u64 {
     match seeded(Bug::TwoNodeOldTerm) {
         true => mine,

@@ -1,8 +1,11 @@
-//! Two voters without a witness: raft stops when one of them is lost, and that is right as long as nobody knows whether
-//! it is dead. This room knows when a node may go on alone: after its peer's death was proven.
-//! Enters: who votes, what the peer says, ends of shots at it, a person's word.
-//! Leaves: `Effect`: fence the peer, write the proof, go on alone; and whether raft may talk at all.
-//! May touch: nothing; `survivor.rs` asks the peer, writes to disk and restarts openraft.
+//! Two-node mode, for two voters without a witness. Raft stops when one of them is lost, which is
+//! correct while it is unknown whether that node is dead. This module decides when a node may
+//! continue alone: once its peer's death has been proven.
+//!
+//! Inputs: the voters, the peer's reported state, fencing results, manual confirmations.
+//! Outputs: `Effect`s (fence the peer, persist the proof, continue alone), and whether Raft traffic
+//! is allowed.
+//! Side effects: none; `survivor.rs` polls the peer, writes to disk and restarts openraft.
 
 mod machine;
 mod permit;

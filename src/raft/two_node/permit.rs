@@ -1,16 +1,16 @@
-//! When two-node mode may be switched on. Without a fence device nobody could ever go on alone, and each of the two would
-//! merely be a further machine on which the other one depends.
+//! Preconditions for enabling two-node mode. Without a fence device neither node could ever
+//! continue alone, so each would only be a single point of failure for the other.
 
 use crate::cib::Cib;
 use crate::raft::MemberRole;
 use crate::raft::vocab::Member;
 use crate::xml::Element;
 
-/// The cure that always works.
+/// The remedy that always applies: adding a witness.
 const CURE: &str = "add a third machine that only votes (`systole token --role witness` here, then `systole join` there); \
      it may be small, and one machine can be the witness of many clusters";
 
-/// May these members be in two-node mode?
+/// Checks whether these members may use two-node mode.
 pub(crate) fn permitted<'a>(
     cib: &Cib,
     members: impl Iterator<Item = &'a Member>,

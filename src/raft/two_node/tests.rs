@@ -1,4 +1,4 @@
-//! The machine in words, and every interleaving of two of them.
+//! Scenario tests of the two-node state machine, and exhaustive checks of its interleavings.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use super::vocab::{Effect, Event, Hello, Phase, Place, Proof, Says, Seat};
 use super::{Machine, next_term};
 use crate::seeded::{Bug, seed};
 
-/// A node loses its power while a write is under way.
+/// A node loses power during a write.
 const CRASH: Bound = Bound {
     crashes: 1,
     writes: 1,
@@ -15,14 +15,14 @@ const CRASH: Bound = Bound {
     shots: 1,
     ..Bound::NONE
 };
-/// A direction of the wire is cut, and both shoot.
+/// One direction of the link fails, and both nodes try to fence.
 const CUT: Bound = Bound {
     cuts: 1,
     elections: 1,
     shots: 2,
     ..Bound::NONE
 };
-/// Nobody knows whether the shot has hit.
+/// The result of a fencing attempt is unknown.
 const LOST_SHOT: Bound = Bound {
     cuts: 1,
     elections: 2,
@@ -30,7 +30,7 @@ const LOST_SHOT: Bound = Bound {
     lost_shots: 1,
     ..Bound::NONE
 };
-/// A node that went on alone loses its power while it makes its peer a voter again.
+/// A sole voter loses power while making its peer a voter again.
 const TAKEN_IN: Bound = Bound {
     crashes: 1,
     cuts: 1,
@@ -39,7 +39,7 @@ const TAKEN_IN: Bound = Bound {
     states: LARGEST,
     ..Bound::NONE
 };
-/// A person vouches for a node, and a node is stopped as it should be.
+/// An operator confirms that a node is off, and a node shuts down cleanly.
 const PEOPLE: Bound = Bound {
     crashes: 1,
     elections: 2,
@@ -47,9 +47,10 @@ const PEOPLE: Bound = Bound {
     leaves: 1,
     ..Bound::NONE
 };
-/// States of a large bound that are looked at, the nearest ones first.
+/// Number of states explored for a large bound, breadth first.
 const LARGEST: usize = 2_000_000;
-/// Looked at only when asked to (`SYSTOLE_EXPLORE=large`), as far as memory goes: some minutes, unoptimised.
+/// Bounds explored only with `SYSTOLE_EXPLORE=large`, as far as memory allows. They take several
+/// minutes in an unoptimised build.
 const LARGE: [Bound; 5] = [
     TAKEN_IN,
     Bound {
@@ -112,7 +113,7 @@ fn nothing_is_wrong(bounds: &[Bound]) -> BTreeSet<Phase> {
 }
 
 #[test]
-fn no_interleaving_of_two_nodes_is_wrong() {
+fn no_interleaving_violates_an_invariant() {
     let mut bounds = vec![CRASH, CUT, LOST_SHOT, PEOPLE];
     if std::env::var("SYSTOLE_EXPLORE").is_ok_and(|how| how == "large") {
         bounds.extend(LARGE);
@@ -174,7 +175,7 @@ fn peer(says: Says, place: Place) -> Hello {
     }
 }
 
-/// A node that has met its peer.
+/// Returns a node that is in contact with its peer.
 fn together() -> Machine {
     let mut machine = Machine::new(1);
     step(&mut machine, Event::Seated(Seat::Both, place(2, 5)));
@@ -186,7 +187,7 @@ fn together() -> Machine {
 }
 
 #[test]
-fn a_survivor_goes_on_after_proof_and_disk_in_this_order() {
+fn survivor_continues_only_after_the_proof_is_persisted() {
     let mut machine = together();
     assert_eq!(step(&mut machine, Event::Silent), [Effect::Fence(1)]);
     assert!(!machine.open(), "nothing that the peer says counts now");
@@ -207,7 +208,7 @@ fn a_survivor_goes_on_after_proof_and_disk_in_this_order() {
 }
 
 #[test]
-fn an_unknown_result_is_no_proof_but_a_person_may_vouch() {
+fn unknown_fencing_result_is_no_proof_but_an_operator_may_confirm() {
     let mut machine = together();
     let mut refused = Vec::new();
     let answers = machine.step(Event::Confirmed("ann".into()), &mut refused);
@@ -224,7 +225,7 @@ fn an_unknown_result_is_no_proof_but_a_person_may_vouch() {
 }
 
 #[test]
-fn of_two_that_were_vouched_for_the_later_one_remains() {
+fn later_of_two_sole_voters_supersedes_the_other() {
     let mut machine = Machine::new(1);
     step(&mut machine, Event::Seated(Seat::Sole, place(3, 9)));
     assert_eq!(
@@ -240,7 +241,7 @@ fn of_two_that_were_vouched_for_the_later_one_remains() {
 }
 
 #[test]
-fn a_peer_that_leaves_need_not_be_fenced() {
+fn peer_that_shuts_down_cleanly_is_not_fenced() {
     let mut machine = together();
     let left = step(&mut machine, Event::Asked(peer(Says::Leaving, place(2, 5))));
     assert_eq!(left, [Effect::WriteProof(Proof::Left)]);
@@ -248,7 +249,7 @@ fn a_peer_that_leaves_need_not_be_fenced() {
 }
 
 #[test]
-fn a_late_question_gives_no_right_to_fence() {
+fn delayed_request_grants_no_right_to_fence() {
     let mut machine = Machine::new(1);
     step(&mut machine, Event::Seated(Seat::Both, place(2, 5)));
     step(&mut machine, Event::Answered(peer(Says::Sole, place(3, 9))));
@@ -258,7 +259,7 @@ fn a_late_question_gives_no_right_to_fence() {
 }
 
 #[test]
-fn who_was_nearly_a_voter_again_follows_the_sole_voter_that_lost_that_entry() {
+fn follows_a_sole_voter_that_lost_the_rejoin_entry() {
     let mut machine = Machine::new(1);
     step(&mut machine, Event::Seated(Seat::Both, place(3, 9)));
     step(&mut machine, Event::Asked(peer(Says::Sole, place(2, 5))));
@@ -270,7 +271,7 @@ fn who_was_nearly_a_voter_again_follows_the_sole_voter_that_lost_that_entry() {
 }
 
 #[test]
-fn nothing_is_said_that_a_crash_could_take_back() {
+fn unpersisted_membership_is_not_reported() {
     let both = peer(Says::Both, place(3, 9));
     assert_eq!(both.unwritten().says, Says::Other);
     let mut machine = Machine::new(1);

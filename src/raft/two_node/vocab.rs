@@ -1,11 +1,11 @@
-//! The words of the two-node machine.
+//! Types of the two-node state machine.
 
 use serde::{Deserialize, Serialize};
 
 use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 
-/// Place of an entry in the log. Of two that say who votes, the greater one is the newer one.
+/// Term and index of a log entry. Of two membership entries, the greater is the newer.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -14,52 +14,54 @@ pub(crate) struct Place {
     pub(crate) index: u64,
 }
 
-/// Who votes, as the newest such entry in this node's log says.
+/// The voters according to the latest membership entry in this node's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Seat {
-    /// Something else than two voters: raft's own rules are enough.
+    /// Any other set of voters; plain Raft rules apply.
     Other,
     /// This node and its peer.
     Both,
-    /// This node alone.
+    /// Only this node.
     Sole,
-    /// The peer alone.
+    /// Only the peer.
     Outside,
 }
 
-/// What a node says of itself when it is asked.
+/// The state that a node reports to its peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) enum Says {
-    /// Nothing that matters here.
+    /// Nothing relevant to two-node mode.
     Other,
-    /// Both vote.
+    /// Both nodes vote.
     Both,
-    /// I vote alone.
+    /// The sender is the sole voter.
     Sole,
-    /// You vote alone.
+    /// The recipient is the sole voter.
     Outside,
-    /// Your death is proven, and I am about to go on alone.
+    /// The sender has proof of the recipient's death and is about to continue alone.
     Deciding,
-    /// I end, nothing runs here any more, and I do nothing before I have met you again.
+    /// The sender is shutting down, runs no resources, and will do nothing until it contacts the
+    /// recipient again.
     Leaving,
 }
 
-/// One node to the other, as question and as answer.
+/// The message that the two nodes exchange, as both request and response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct Hello {
-    /// Drawn by the daemon when it started.
+    /// The sender's incarnation, chosen at random when its daemon started.
     pub(crate) life: u64,
-    /// Where it stands.
+    /// The sender's state.
     pub(crate) says: Says,
-    /// The entry of its log that says who votes.
+    /// Position of the sender's latest membership entry.
     pub(crate) place: Place,
-    /// The newest term it knows.
+    /// The highest term that the sender knows.
     pub(crate) term: u64,
 }
 
 impl Hello {
-    /// What a node says while the entry that seats it is not on its disk: a crash could take it back, and a peer that counts
-    /// on it would fence a node that comes back as the sole voter which it was before.
+    /// Returns the message to send while the membership entry is not yet on disk. A crash could
+    /// lose the entry, and a peer that relied on it would fence a node that then restarts as the
+    /// sole voter.
     pub(crate) fn unwritten(self) -> Self {
         match self.says {
             Says::Both if !seeded(Bug::TwoNodeWordBeforeDisk) => Self {
@@ -71,19 +73,19 @@ impl Hello {
     }
 }
 
-/// How it is known that the peer is dead, or out of the way.
+/// Proof that the peer is dead or has shut down.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) enum Proof {
-    /// A fence device did it.
+    /// A fence device fenced it.
     Device(String),
-    /// A person says so.
+    /// An operator confirmed it.
     Human(String),
-    /// It said itself that it leaves.
+    /// The peer announced its own shutdown.
     Left,
 }
 
 impl Proof {
-    /// Who did it, or whose word it is.
+    /// Returns who fenced the peer or confirmed that it is down.
     pub(crate) fn by(&self) -> &str {
         match self {
             Self::Device(by) => by,
@@ -103,87 +105,88 @@ impl std::fmt::Display for Proof {
     }
 }
 
-/// What happened.
+/// An input to the state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// The log says who votes; told at the start and after each change.
+    /// The voters according to the log; sent at startup and after each change.
     Seated(Seat, Place),
-    /// The peer answered a question of this life.
+    /// The peer responded to a request from this incarnation.
     Answered(Hello),
-    /// The peer asked.
+    /// The peer sent a request.
     Asked(Hello),
-    /// The peer has not answered for too long.
+    /// The peer has been unresponsive for too long.
     Silent,
-    /// A fencing that was ordered here has ended.
+    /// A fencing attempt requested by this node has finished.
     Fenced {
-        /// Which.
+        /// Number of the attempt.
         number: u64,
-        /// Who did it, or why nobody knows whether it is done.
+        /// The proof, or why success is not certain.
         result: Result<Proof, String>,
     },
-    /// A person says that the peer is off, and that it did not go on alone.
+    /// An operator confirmed that the peer is off and did not continue alone.
     Confirmed(String),
     /// The proof is on disk.
     ProofWritten,
-    /// This node is told to end; nothing runs here any more.
+    /// This node is shutting down and runs no more resources.
     Leave,
 }
 
-/// What the shell must do.
+/// An action for the driver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Effect {
-    /// Have the peer fenced; the end comes back as [`Event::Fenced`] with this number.
+    /// Fence the peer; the result comes back as [`Event::Fenced`] with this number.
     Fence(u64),
     /// Write the proof to disk; [`Event::ProofWritten`] follows.
     WriteProof(Proof),
-    /// Make this node the sole voter, in a term that nobody has seen, in one write to disk; then restart
-    /// raft on it. [`Event::Seated`] follows.
+    /// Make this node the sole voter in a new term with one atomic disk write, then restart Raft.
+    /// [`Event::Seated`] follows.
     GoOnAlone,
-    /// For the log.
+    /// Log this message.
     Say(String),
 }
 
-/// Where a node stands.
+/// A node's phase in the two-node protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
-    /// Not in this mode: raft's own rules are enough.
+    /// Two-node mode is off; plain Raft rules apply.
     Off,
-    /// It has not met its peer since it started: it takes no part in anything.
+    /// The node has had no contact with its peer since it started, and takes no part in Raft.
     Waiting,
-    /// It follows the peer, which has the newer log: no right to fence.
+    /// The node follows the peer, which has the newer log, and may not fence it.
     Following,
-    /// It has met its peer, and may fence it.
+    /// The node is in contact with its peer and may fence it.
     Together,
-    /// The peer is silent and is being fenced. Nothing that the peer says counts until that has ended.
+    /// The peer is unresponsive and is being fenced. Raft traffic is blocked until the attempt
+    /// ends.
     Fencing,
-    /// The peer is dead, which is being written down.
+    /// The peer is dead, and the proof is being persisted.
     Deciding,
-    /// The sole voter.
+    /// The node is the sole voter.
     Alone,
-    /// The peer went on alone later than this node did: what this node has is not the cluster's any more.
+    /// The peer continued alone later than this node did, so this node's data is obsolete.
     Superseded,
-    /// It leaves.
+    /// The node is shutting down.
     Leaving,
 }
 
-/// What status shows of it.
+/// Two-node status, for display.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Picture {
-    /// Where this node stands.
+    /// This node's phase.
     pub phase: Phase,
-    /// The other one.
+    /// The peer's id.
     pub peer: NodeId,
-    /// For how long the peer has not answered, in milliseconds.
+    /// How long the peer has been unresponsive, in milliseconds.
     pub silent_ms: u64,
-    /// Why the last attempt at fencing failed.
+    /// Why the last fencing attempt failed.
     pub failure: Option<String>,
-    /// How the peer's death was proven, since this daemon started.
+    /// Proof of the peer's death, if there has been one since this daemon started.
     pub proof: Option<String>,
 }
 
 impl Picture {
-    /// The same in words, with what to do; `peer` is its name.
+    /// Describes the status and the next step. `peer` is the peer's name.
     pub fn text(&self, peer: &str) -> String {
         let type_here = format!("`crm cluster confirm-off {peer}`");
         match self.phase {
@@ -226,13 +229,13 @@ impl Picture {
     }
 }
 
-/// What is written before a node goes on alone, and with the decision.
+/// The record that is persisted before a node continues alone, and again with the decision.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) peer: NodeId,
     pub(crate) proof: Proof,
-    /// Seconds since 1970.
+    /// Unix time in seconds.
     pub(crate) at_s: i64,
-    /// The decision is written, too.
+    /// Whether the decision to continue alone was persisted too.
     pub(crate) alone: bool,
 }

@@ -1,4 +1,4 @@
-//! Disks that fail, snapshots that can't be taken, and stores whose form changes under them.
+//! Disk failures, rejected snapshots, and store format upgrades.
 
 use super::*;
 use crate::files::seal;
@@ -10,7 +10,7 @@ use crate::raft::tests::open;
 use crate::raft::types::{Entry, Request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_disk_fails_ends_although_nobody_else_is_there() {
+async fn isolated_leader_stops_when_its_disk_fails() {
     let cluster = Cluster::of_three().await;
     let leader = cluster.wait_leader().await;
     let node = cluster.node(leader);
@@ -26,9 +26,9 @@ async fn a_leader_whose_disk_fails_ends_although_nobody_else_is_there() {
     assert!(why.contains("failed"), "{why}");
 }
 
-/// One that a newer release sends, and one that is broken, change nothing on disk or in memory.
+/// Neither a snapshot from a newer release nor a corrupt one changes anything on disk or in memory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_can_not_be_taken_costs_nothing() {
+async fn rejected_snapshot_changes_nothing() {
     let cluster = Cluster::of_three().await;
     let leader = cluster.wait_leader().await;
     let node = cluster.node(leader);
@@ -72,7 +72,7 @@ async fn a_snapshot_that_can_not_be_taken_costs_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_level_rises_and_stays_when_all_members_speak_it() {
+async fn cluster_level_rises_and_persists_when_all_members_support_it() {
     let cluster = Cluster::of_three().await;
     let raised = |id| {
         let node = cluster.node(NodeId(id));
@@ -100,9 +100,9 @@ async fn the_level_rises_and_stays_when_all_members_speak_it() {
     assert_eq!(node.local().level(), Level::OURS);
 }
 
-/// As a machine that was away while the others were upgraded, and got a part of the log before it went.
+/// Simulates a node that received part of the log and then missed the upgrade of the others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_does_not_speak_the_level_does_not_start_and_says_what_to_do() {
+async fn node_below_the_cluster_level_fails_to_start_with_a_hint() {
     let cluster = Cluster::found().await;
     let first = NodeId(1);
     cluster.kill(first).await;

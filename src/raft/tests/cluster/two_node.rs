@@ -1,4 +1,5 @@
-//! Two voters without a witness, with openraft and disks as they are: who goes on, and what becomes of what was written.
+//! Two voters without a witness, on real openraft and disks: which node continues, and which writes
+//! survive.
 
 use super::*;
 use crate::raft::MemberRole;
@@ -20,7 +21,7 @@ fn phase(raft: &Raft) -> Option<Phase> {
     raft.two_node().map(|picture| picture.phase)
 }
 
-/// Two voters with a fence device, in two-node mode, which have met.
+/// Starts two voters in two-node mode with a fence device, and waits until they are in contact.
 async fn of_two() -> Cluster {
     let cluster = Cluster::found().await.join(MemberRole::Voter).await;
     let any = cluster.any();
@@ -47,7 +48,7 @@ fn other(id: NodeId) -> NodeId {
     NodeId(3 - id.0)
 }
 
-/// Both vote, and what one writes the other reads.
+/// Waits until both nodes vote, then checks that each reads the other's writes.
 async fn together_again(cluster: &Cluster) {
     let both = [cluster.node(ONE), cluster.node(TWO)];
     let voters = || {
@@ -72,7 +73,7 @@ async fn together_again(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_node_mode_wants_a_device_and_two_voters() {
+async fn two_node_mode_requires_a_fence_device_and_two_voters() {
     let cluster = Cluster::found().await;
     let first = cluster.node(ONE);
     let refused = async || {
@@ -108,11 +109,11 @@ async fn two_node_mode_wants_a_device_and_two_voters() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_loss_of_either_is_survived_after_it_was_fenced_and_only_then() {
+async fn survives_the_loss_of_either_node_only_after_fencing() {
     let cluster = of_two().await;
     for round in 0..2_u32 {
         let leader = cluster.wait_leader().await;
-        // Once the leader, once the follower.
+        // Lose the leader in the first round and the follower in the second.
         let lost = if round == 0 { leader } else { other(leader) };
         let survivor = cluster.node(other(lost));
         let word = format!("round {round}");
@@ -141,7 +142,7 @@ async fn the_loss_of_either_is_survived_after_it_was_fenced_and_only_then() {
         assert!(done(
             &survivor.propose(set("alone", "1")).await.expect("written")
         ));
-        // Nobody else is needed when it starts again.
+        // The sole voter restarts without its peer.
         cluster.kill(survivor.node()).await;
         let survivor = cluster.start(survivor.node()).await;
         cluster
@@ -163,7 +164,7 @@ impl Raft {
 }
 
 impl Cluster {
-    /// Fresh handles, whose wants nobody has taken.
+    /// Restarts both nodes, so that their `wants` receivers can be taken again.
     async fn restart_both(&self) {
         for id in [ONE, TWO] {
             self.kill(id).await;
@@ -176,7 +177,7 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_only_the_dead_leader_wrote_is_dropped_when_it_returns() {
+async fn uncommitted_write_of_the_dead_leader_is_dropped_on_return() {
     let cluster = of_two().await;
     let leader = cluster.wait_leader().await;
     let survivor = cluster.node(other(leader));
@@ -186,7 +187,7 @@ async fn what_only_the_dead_leader_wrote_is_dropped_when_it_returns() {
     let number = shot(&survivor).await;
     cluster.kill(leader).await;
     assert!(!matches!(write.await, Ok(Ok(_))), "nobody acknowledged it");
-    // Nobody knows whether it is dead: then nothing follows.
+    // Fencing failed, so the survivor must not continue.
     survivor.peer_fenced(number, Err("timed out".into()), false);
     sleep(Duration::from_secs(1)).await;
     assert_eq!(phase(&survivor), Some(Phase::Together));
@@ -208,7 +209,7 @@ async fn what_only_the_dead_leader_wrote_is_dropped_when_it_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_starts_waits_for_its_peer_or_a_person() {
+async fn starting_node_waits_for_its_peer_or_a_confirmation() {
     let cluster = of_two().await;
     for id in [ONE, TWO] {
         cluster.kill(id).await;
@@ -227,12 +228,12 @@ async fn one_that_starts_waits_for_its_peer_or_a_person() {
     let second = cluster.start(TWO).await;
     together_again(&cluster).await;
     assert_eq!(value(&second, "alone"), Some("1".into()));
-    // And both at once, without anybody's word.
+    // Restarting both needs no manual confirmation.
     cluster.restart_both().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_leaves_is_not_fenced() {
+async fn node_that_shuts_down_cleanly_is_not_fenced() {
     let cluster = of_two().await;
     let leader = cluster.wait_leader().await;
     let stays = cluster.node(other(leader));

@@ -1,4 +1,4 @@
-//! The leader fails in the middle of a change of voters.
+//! Leader failure during a membership change.
 
 use super::*;
 use crate::raft::network::{Message, decode};
