@@ -1,4 +1,5 @@
-//! Metrics of virtual servers and VRRP speakers. What is configured has its lines on each node, with 0 where it is not so.
+//! Metrics of virtual servers and VRRP speakers. Every configured resource has a series for each
+//! node, with 0 where the condition does not hold.
 
 use std::net::SocketAddr;
 
@@ -7,14 +8,14 @@ use crate::cli::show::states::{Said, States};
 use crate::counts::Family;
 use crate::vrrp::story::Story;
 
-/// All that a speaker can be.
+/// All states of a VRRP speaker.
 const STATES: [&str; 4] = ["master", "backup", "contested", "fault"];
 
 fn flag(yes: bool) -> f64 {
     f64::from(u8::from(yes))
 }
 
-/// What the nodes say.
+/// Builds the metric families from the states that the nodes report.
 pub(super) fn of(states: &States) -> Vec<Family> {
     let mut found = Families::new();
     for (said, servers) in &states.virtual_servers {
@@ -110,7 +111,7 @@ mod tests {
     use crate::xml::{Limits, parse};
 
     #[test]
-    fn what_is_configured_has_its_lines_before_anybody_tells_of_it() {
+    fn configured_resources_have_series_before_any_report() {
         let text = "<cib validate-with='pacemaker-4.0' admin_epoch='0' epoch='1' num_updates='1'><configuration><crm_config/>\
             <nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources><clone id='all'><primitive id='lb' \
             class='ocf' provider='systole' type='VirtualServer'><instance_attributes id='i'>\

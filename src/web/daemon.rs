@@ -1,5 +1,5 @@
-//! The hold on this node's daemon. It may be gone, frozen or just starting: whoever asks knows after two seconds, and the next
-//! question tries anew.
+//! Connection to the local daemon, which may be down, hung or starting. A request fails after two
+//! seconds, and the next one reconnects.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,28 +8,28 @@ use crate::cib::{self, Cib, Command};
 use crate::rpc::{AdminAnswer, AdminCall, AdminRequest, Client, ClusterStatus, Measured};
 use crate::xml::Limits;
 
-/// A daemon that says nothing for so long is as good as gone.
+/// Timeout after which the daemon is considered down.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// A connection, if there is one, and what was last read over it.
+/// The connection, if any, and the last CIB read over it.
 pub(super) struct Daemon {
     socket: PathBuf,
     client: Option<Client>,
     cib: Option<(String, Cib)>,
 }
 
-/// What the daemon said.
+/// A snapshot of the daemon's state.
 pub(super) struct Seen {
     /// The cluster as this node sees it.
     pub(super) status: ClusterStatus,
-    /// Numbers.
+    /// The daemon's metrics.
     pub(super) measured: Measured,
-    /// The CIB here.
+    /// The local CIB.
     pub(super) cib: Cib,
 }
 
 impl Daemon {
-    /// The one behind this socket.
+    /// Creates a client for the daemon at this socket.
     pub(super) fn new(socket: PathBuf) -> Self {
         Self {
             socket,
@@ -38,15 +38,15 @@ impl Daemon {
         }
     }
 
-    /// Asks for everything; for the CIB only if it is not known.
+    /// Fetches the status and metrics, and the CIB unless it is already known.
     ///
     /// # Errors
-    /// Says why there is no answer.
+    /// Why the daemon did not respond.
     pub(super) async fn look(&mut self, known: Option<Cib>) -> Result<Seen, String> {
         let had_one = self.client.is_some();
         let asked = async {
             match self.ask(known.as_ref()).await {
-                // The daemon was started anew since the last question.
+                // The daemon may have restarted since the last request, so reconnect.
                 Err(_) if had_one => {
                     self.client = None;
                     self.ask(known.as_ref()).await
@@ -76,7 +76,8 @@ impl Daemon {
             AdminAnswer::Status(status) => *status,
             other => return Err(refused(&other)),
         };
-        // A daemon of the release before does not know the question, and everything else is told all the same.
+        // A daemon of the previous release does not support this request; continue without its
+        // metrics.
         let measured = match both.1.map_err(|e| e.to_string())? {
             AdminAnswer::Json(value) => serde_json::from_value(value).unwrap_or_default(),
             _ => Measured::default(),
@@ -104,7 +105,7 @@ impl Daemon {
     }
 }
 
-/// The CIB of this node, also while it belongs to no majority.
+/// Reads the local CIB, which works without quorum.
 async fn read(client: &mut Client) -> Result<Cib, String> {
     let command = Command::new(cib::Op::Query, cib::Target::Whole, None);
     let query = AdminRequest::Query {

@@ -1,5 +1,5 @@
-//! What this process saw happen, to the millisecond: the CIB keeps whole seconds, and of each operation only the last one. It is kept
-//! as long as the process runs, and bounded.
+//! Bounded in-memory log of the events that this process observed, with millisecond timestamps. The
+//! CIB keeps only whole seconds, and only the last result of each operation.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -9,14 +9,14 @@ use crate::cli::analysis::events::{Event, Operations, done_by_agents};
 use crate::cli::analysis::explain::{Asked, news};
 use crate::clock::{self, Mono};
 
-/// So much is remembered.
+/// Maximum number of entries.
 const NOTES: usize = 1_000;
-/// After so long the clocks are compared again: somebody may have set one.
+/// Interval after which the monotonic and wall clocks are compared again, in case the time was set.
 const HOLDS_MS: u64 = 60_000;
-/// So many sentences of one decision.
+/// Maximum number of sentences per decision.
 const SENTENCES: usize = 6;
 
-/// One thing that happened. Times are milliseconds since 1970.
+/// One event. Times are Unix time in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Note {
     pub(super) from_ms: i64,
@@ -24,29 +24,29 @@ pub(super) struct Note {
     pub(super) what: What,
 }
 
-/// What it was.
+/// The kind of event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum What {
-    /// A node was found to be lost; it was silent since then.
+    /// A node was declared lost; the event starts when it was last heard.
     Lost(String),
-    /// A node is there.
+    /// A node came online.
     Came(String),
-    /// What the cluster began to do, and why.
+    /// The actions that the cluster started, and why.
     Decided(Vec<String>),
-    /// An agent did something; known by node, second and number.
+    /// A resource operation completed; keyed by node, time in seconds and call id.
     Done((String, i64, i64), Box<Event>),
-    /// A service was away.
+    /// A service outage.
     Away(String),
 }
 
-/// What was seen.
+/// The event log.
 #[derive(Debug, Default)]
 pub(super) struct Diary {
     notes: VecDeque<Note>,
     known: Option<Known>,
-    /// Something happened to which the cluster answers.
+    /// The latest event to which the cluster will react, with the CIB at that time.
     asks: Option<(Mono, Cib)>,
-    /// Both clocks at one moment, so that what happened at once has one time.
+    /// A paired reading of both clocks, so that simultaneous events get the same timestamp.
     compared: Option<(Mono, i64)>,
 }
 
@@ -58,7 +58,8 @@ struct Known {
 }
 
 impl Diary {
-    /// What is different in this CIB, which was there at that moment. The first one is only learnt.
+    /// Records the differences from the previous CIB, as of time `at`. The first CIB only sets the
+    /// baseline.
     pub(super) fn look(
         &mut self,
         at: Mono,
@@ -99,14 +100,15 @@ impl Diary {
         }
     }
 
-    /// What was away, and is back.
+    /// Records outages that have ended.
     pub(super) fn away(&mut self, outages: Vec<Outage>) {
         for it in outages {
             self.note(it.from, it.until, What::Away(it.service));
         }
     }
 
-    /// What the cluster does about what happened last, and why: its own policy is asked about the same CIB.
+    /// Records how the cluster reacts to the latest event and why, by running the policy engine on
+    /// the same CIB.
     pub(super) fn decide(&mut self) {
         let Some((at, cib)) = self.asks.take() else {
             return;
@@ -118,7 +120,7 @@ impl Diary {
         }
     }
 
-    /// What happened before the first thing that was seen, the oldest first.
+    /// Prepends events from before the first observed one. `past` is ordered oldest first.
     pub(super) fn remember(&mut self, past: Vec<Note>) {
         let first = self.notes.front().map_or(i64::MAX, |it| it.from_ms);
         let room = NOTES.saturating_sub(self.notes.len());
@@ -126,7 +128,7 @@ impl Diary {
         before.take(room).for_each(|it| self.notes.push_front(it));
     }
 
-    /// All of it, in the order in which it was seen.
+    /// Returns all events in the order in which they were observed.
     pub(super) fn notes(&self) -> Vec<Note> {
         self.notes.iter().cloned().collect()
     }
@@ -167,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_new_is_noted_with_its_time() {
+    fn records_new_events_with_their_times() {
         let op = |call: u8, task: &str| {
             format!(
                 "<lrm_rsc_op id='db_{task}' operation='{task}' call-id='{call}' rc-code='0' op-status='0' interval='0' \

@@ -1,6 +1,7 @@
-//! Who may see the page. Users of this machine are known as the kernel knows them: a connection that begins here belongs to somebody.
-//! So whoever comes by `ssh -L` is who they are there, and there is nothing to log in to. Whoever comes from another machine has been at
-//! the gate (`gate.rs`), and is who their ticket says.
+//! Authentication of web requests. Local users are identified by the kernel's owner of their TCP
+//! connection, so a user who connects with `ssh -L` is their login user on this host and needs no
+//! further login. Remote clients have passed the admission check (`gate.rs`) and are identified by
+//! their access token.
 
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -19,69 +20,73 @@ use crate::web::daemon::Seen;
 use crate::web::serve::Ends;
 use crate::web::tongue::Tongue;
 
-/// Both families: a socket for IPv6 may speak IPv4.
+/// The kernel's TCP tables. Both are needed, since an IPv6 socket may carry IPv4.
 const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
-/// The state of a connection whose both ends are open, as the kernel writes it.
+/// The kernel's code for an established connection.
 const ESTABLISHED: &str = "01";
 
-/// By which way somebody came in. The gate says so; where it says nothing, they came by the port for this machine.
+/// How a remote request was authenticated, as set by the admission check. Absent for requests on
+/// the local port.
 #[derive(Debug, Clone)]
 pub(super) enum Way {
-    /// Over the network, with a ticket that the daemon knows.
+    /// A remote request with an access token that the daemon accepted.
     Shown(Arc<Shown>),
-    /// Over the network, and nobody is there who could know the ticket: the page says that the daemon is gone, and no more.
+    /// A remote request whose token could not be verified. The UI shows only that the daemon is
+    /// down.
     Unknown,
 }
 
-/// Somebody with a ticket.
+/// A client authenticated by an access token.
 #[derive(Debug)]
 pub(super) struct Shown {
-    /// Who it is.
+    /// The authenticated user.
     pub(super) caller: Caller,
-    /// What the ticket leaves of their rights.
+    /// The token's scope, which limits the user's permissions.
     pub(super) scope: Scope,
-    /// What they show.
+    /// The presented token.
     pub(super) ticket: Hidden,
-    /// Their browser shows it by itself, also when a page elsewhere has it ask.
+    /// Whether the token is a cookie, which a browser sends automatically, even for another site's
+    /// requests.
     pub(super) by_browser: bool,
 }
 
-/// A request, as far as the page looks at it.
+/// The parts of a request that the web UI uses.
 #[derive(Debug, Clone)]
 pub(super) struct Visit {
     ends: Option<Ends>,
     way: Option<Way>,
     host: String,
-    /// Where a browser says that the request begins: `Sec-Fetch-Site`, and `Origin`, which older ones send, too.
+    /// The request's origin according to the browser: `Sec-Fetch-Site`, and `Origin`, which older
+    /// browsers send too.
     site: String,
     origin: String,
-    /// The address that was asked for.
+    /// The requested path.
     pub(super) path: String,
-    /// The script wants the main part only.
+    /// Whether the script requests only the main part of the page.
     pub(super) part: bool,
-    /// Colours that somebody chose.
+    /// The colour theme that the user chose.
     pub(super) theme: Option<&'static str>,
-    /// The language that the page speaks with them.
+    /// The UI language.
     pub(super) say: Tongue,
-    /// The address with what stands behind it: there the choice of another language leads back.
+    /// The path with its query, to return to after a language change.
     pub(super) place: String,
 }
 
-/// Somebody who was let in.
+/// An authenticated user.
 #[derive(Debug, Clone)]
 pub(super) struct Visitor {
-    /// Who it is, and in which groups.
+    /// The user and their groups.
     pub(super) caller: Caller,
-    /// What their ticket leaves of their rights; all of them where there is none.
+    /// The token's scope; unrestricted if there is no token.
     pub(super) scope: Scope,
-    /// All that they may read, if that is a part of the CIB.
+    /// The readable part of the CIB, if ACLs restrict this user.
     pub(super) part: Option<Cib>,
-    /// By this the daemon knows them, and lets them do what they may.
+    /// The credential with which the daemon identifies and authorizes this user.
     pass: Pass,
 }
 
 impl Visitor {
-    /// The cluster, as this person reaches it at a prompt.
+    /// Returns cluster access with the same permissions as this user has in the CLI.
     pub(super) fn access(&self, socket: &Path) -> Box<dyn Access> {
         access::on_behalf(socket.to_owned(), self.pass.clone())
     }
@@ -98,7 +103,7 @@ impl<S: Sync> FromRequestParts<S> for Visit {
             let mut all = cookies.split(';').map(str::trim);
             all.any(|cookie| cookie.strip_prefix("systole_theme=") == Some(theme))
         };
-        // HTTP/2 has the host in the address.
+        // HTTP/2 carries the host in the URI.
         let authority = parts.uri.authority().map(ToString::to_string);
         Ok(Self {
             ends: ends.map(|ends| ends.0),
@@ -125,8 +130,8 @@ fn text_of<'h>(headers: &'h HeaderMap, name: &str) -> &'h str {
 }
 
 impl Visit {
-    /// Whether it comes from this machine, and means it by name: a page elsewhere whose name suddenly leads here is not let in. What
-    /// came through the gate was looked at there.
+    /// Checks that the request comes from this host and uses a loopback host name, which prevents
+    /// DNS rebinding. Remote requests were already checked on admission.
     pub(super) fn is_local(&self) -> Result<(), (StatusCode, String)> {
         if self.way.is_some() {
             return Ok(());
@@ -145,23 +150,24 @@ impl Visit {
         Ok(())
     }
 
-    /// By which name and port the browser reaches this machine.
+    /// Returns the host name and port that the browser used.
     pub(super) fn host(&self) -> &str {
         &self.host
     }
 
-    /// Whether it came through the gate.
+    /// Returns whether the request came through the remote listener.
     pub(super) fn has_ticket(&self) -> bool {
         self.way.is_some()
     }
 
-    /// Whether whoever sits at the browser meant this change: a page elsewhere can have it send one, too. Programs say nothing of
-    /// where a request begins, and no page speaks through them.
+    /// Rejects cross-site request forgery. API clients send no origin headers, and other sites
+    /// cannot send requests through them.
     ///
     /// # Errors
-    /// Says why it is refused.
+    /// Why the request is rejected.
     pub(super) fn is_meant(&self) -> Result<(), (StatusCode, String)> {
-        // What a program shows, no page can have it show. A browser that shows a ticket says where the request begins.
+        // Another site cannot forge a bearer token. A browser that sends a session cookie also
+        // sends its origin.
         let silent = match &self.way {
             Some(Way::Shown(shown)) if !shown.by_browser => return Ok(()),
             Some(_) => false,
@@ -180,10 +186,10 @@ impl Visit {
         Err((StatusCode::FORBIDDEN, text.to_owned()))
     }
 
-    /// Who asks. They may see the page if they may read everything.
+    /// Authenticates the caller, and requires permission to read the whole CIB.
     ///
     /// # Errors
-    /// Says what would let them in.
+    /// Explains how to get access.
     pub(super) fn visitor(&self, seen: &Seen) -> Result<Visitor, String> {
         let visitor = self.known(&seen.measured.admin_group)?;
         let everything = AdminRequest::Log { last: 0 };
@@ -193,11 +199,11 @@ impl Visit {
         Ok(visitor)
     }
 
-    /// The same, and also those whose role reads a part of the CIB. They are to be shown that part, and nothing that follows from
-    /// the rest.
+    /// Authenticates the caller, and also admits users whose role may read only part of the CIB.
+    /// They must be shown that part, and nothing derived from the rest.
     ///
     /// # Errors
-    /// Says what would let them in.
+    /// Explains how to get access.
     pub(super) fn viewer(&self, seen: &Seen) -> Result<Visitor, String> {
         let denied = match self.visitor(seen) {
             Ok(visitor) => return Ok(visitor),
@@ -219,10 +225,10 @@ impl Visit {
         }
     }
 
-    /// A user of this machine who administrates it, where there is no cluster whose rights would count.
+    /// Requires a local administrator, for hosts without a cluster whose permissions would apply.
     ///
     /// # Errors
-    /// Says what would let them in.
+    /// Explains how to get access.
     pub(super) fn keeper(&self, admin_group: &str) -> Result<(), String> {
         let caller = self.known(admin_group)?.caller;
         if caller.admin || caller.own {
@@ -268,7 +274,8 @@ impl Visit {
     }
 }
 
-/// A name by which only this machine means itself, with any port: a tunnel may begin at another one.
+/// Returns whether this is a loopback host name. Any port is allowed, since a tunnel may use a
+/// different one.
 fn is_own_name(host: &str) -> bool {
     let end = host.rfind(':').filter(|at| !host[*at..].contains(']'));
     let name = &host[..end.unwrap_or(host.len())];
@@ -277,8 +284,8 @@ fn is_own_name(host: &str) -> bool {
         .any(|own| name.eq_ignore_ascii_case(own))
 }
 
-/// The user who has the other end of a connection, in a table of the kernel. An end that its program has closed belongs to nobody,
-/// and is listed as root's.
+/// Looks up the user who owns the client end of a connection in a kernel TCP table. Closed sockets
+/// are ignored: they have no owner but are listed as root's.
 fn owner(table: &str, peer: SocketAddr, own: SocketAddr) -> Option<u32> {
     let canonical = |at: SocketAddr| SocketAddr::new(at.ip().to_canonical(), at.port());
     let wanted = (canonical(peer), canonical(own));
@@ -293,7 +300,7 @@ fn owner(table: &str, peer: SocketAddr, own: SocketAddr) -> Option<u32> {
     })
 }
 
-/// `0100007F:25C0`, or the same with four words: each as this machine keeps it in memory.
+/// Parses `0100007F:25C0`, or the four-word IPv6 form. Each word is in native byte order.
 fn address(text: &str) -> Option<SocketAddr> {
     let (ip, port) = text.split_once(':')?;
     let port = u16::from_str_radix(port, 16).ok()?;
@@ -314,7 +321,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_of_this_machine_itself_count() {
+    fn accepts_only_loopback_host_names() {
         for own in [
             "localhost",
             "LOCALHOST:9664",
@@ -337,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_a_page_elsewhere_sends_is_not_meant() {
+    fn rejects_cross_site_requests() {
         let visit = |way: Option<Way>, site: &str, origin: &str| {
             let visit = Visit {
                 ends: None,
@@ -381,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_belongs_to_who_has_its_other_end() {
+    fn connection_is_attributed_to_the_owner_of_its_client_socket() {
         let table = |uid: u32, state: &str, inode: u32| {
             format!(
                 "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n\
@@ -397,13 +404,13 @@ mod tests {
         assert_eq!(owner(&table(1000, "01", 7), peer, own), Some(1000));
         assert_eq!(owner(&table(1000, "01", 7), peer, at("127.0.0.1:80")), None);
         assert_eq!(owner(&table(1000, "01", 7), at("127.0.0.1:9"), own), None);
-        // Closed by its program: the kernel says 0, which is not root.
+        // The socket is closed: the kernel reports uid 0, which must not count as root.
         assert_eq!(owner(&table(0, "01", 0), peer, own), None);
         assert_eq!(owner(&table(0, "06", 0), peer, own), None);
     }
 
     #[test]
-    fn the_kernels_own_table_has_a_connection_of_ours() {
+    fn finds_own_connection_in_the_kernel_table() {
         let door = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let own = door.local_addr().expect("it has one");
         let visitor = std::net::TcpStream::connect(own).expect("it listens");

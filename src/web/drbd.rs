@@ -1,5 +1,5 @@
-//! Replicated disks, by the names of ha_cluster_exporter: what `drbdsetup status --json` says, and the files that a handler of DRBD
-//! leaves when both sides were written to.
+//! DRBD metrics under ha_cluster_exporter's names, from `drbdsetup status --json` and the files
+//! that DRBD's split-brain handler creates.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,17 +9,17 @@ use serde::Deserialize;
 use crate::counts::Family;
 use crate::process::{self, How, Spec};
 
-/// Where distributions put it.
+/// Locations of `drbdsetup` in different distributions.
 const PROGRAM: [&str; 3] = [
     "/usr/sbin/drbdsetup",
     "/sbin/drbdsetup",
     "/usr/bin/drbdsetup",
 ];
-/// Where the handler leaves its files, which begin so.
+/// Directory and name prefix of the split-brain handler's files.
 const SPLIT: (&str, &str) = ("/run/drbd/splitbrain", "drbd-split-brain-detected-");
-/// The kernel answers at once.
+/// Timeout for `drbdsetup`; the kernel normally responds immediately.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Hundreds of disks.
+/// Maximum output size, enough for hundreds of devices.
 const LONGEST: usize = 4 << 20;
 
 #[derive(Debug, Deserialize)]
@@ -52,7 +52,7 @@ struct Device {
 struct Connection {
     peer_node_id: u32,
     peer_role: String,
-    // The only name with such a line in it.
+    // The only key with an underscore.
     #[serde(rename = "peer_devices")]
     peer_devices: Vec<PeerDevice>,
 }
@@ -69,10 +69,10 @@ struct PeerDevice {
     percent_in_sync: f64,
 }
 
-/// What this machine's DRBD says.
+/// Collects this host's DRBD metrics.
 ///
 /// # Errors
-/// Says why it can't be asked.
+/// Why DRBD could not be queried.
 pub(super) async fn ask() -> Result<Vec<Family>, String> {
     let program = PROGRAM.into_iter().find(|path| Path::new(path).exists());
     let Some(program) = program else {
@@ -86,7 +86,7 @@ pub(super) async fn ask() -> Result<Vec<Family>, String> {
         .arg("--json")
         .timeout(PATIENCE);
     spec.output_limit = LONGEST;
-    // One that hangs in the kernel outlives its end, and all answers wait for this one.
+    // A process stuck in the kernel cannot be killed, and would block every scrape.
     let run = tokio::spawn(process::run(spec, std::future::pending()));
     let Ok(Ok(ended)) = tokio::time::timeout(2 * PATIENCE, run).await else {
         return Err(format!("`{program} status --json` hangs"));
@@ -105,7 +105,7 @@ pub(super) async fn ask() -> Result<Vec<Family>, String> {
         .map_err(|e| format!("`{program} status --json` says what is not understood: {e}"))
 }
 
-/// Its words as families. `files` are those of the handler.
+/// Converts the status output to metric families. `files` are the split-brain handler's files.
 fn read(json: &str, files: impl Iterator<Item = String>) -> Result<Vec<Family>, serde_json::Error> {
     let all: Vec<Resource> = serde_json::from_str(json)?;
     let gauge = |name: &str, help| Family::gauge(&format!("ha_cluster_drbd_{name}"), help);
@@ -224,9 +224,9 @@ mod tests {
     use super::super::text::{Form, write};
     use super::*;
 
-    /// Debian's ha_cluster_exporter was given the same words, and said these lines.
+    /// The expected lines are the output of Debian's ha_cluster_exporter for the same input.
     #[test]
-    fn it_says_what_ha_cluster_exporter_says() {
+    fn matches_ha_cluster_exporter_output() {
         let files = [
             "drbd-split-brain-detected-my-res-1",
             "drbd-split-brain-detected-r0-0",

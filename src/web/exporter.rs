@@ -1,7 +1,8 @@
-//! What `ha_cluster_exporter` says of a cluster, by the same names and labels, so that dashboards and rules go on. It reads
-//! what Pacemaker's and Corosync's tools print; here the same pages are read before they are printed.
+//! The metrics of `ha_cluster_exporter`, with the same names and labels, so that existing
+//! dashboards and rules keep working. That exporter parses the output of Pacemaker's and Corosync's
+//! tools; this module reads the same reports before they are printed.
 //!
-//! Two things are more than there: members of groups that are cloned, and what is in bundles.
+//! Two things are added: members of cloned groups, and resources in bundles.
 
 use crate::cib::Cib;
 use crate::cli::admin::ring::Ring;
@@ -11,7 +12,7 @@ use crate::language::secret::{MASK, Secrets};
 use crate::terms::{Score, text};
 use crate::xml::Element;
 
-/// States of a node, as attributes of its element.
+/// Node states, and the XML attribute of each.
 const NODE: [(&str, &str); 9] = [
     ("online", "online"),
     ("standby", "standby"),
@@ -24,10 +25,11 @@ const NODE: [(&str, &str); 9] = [
     ("dc", "is_dc"),
 ];
 
-/// States of a resource, likewise.
+/// Resource states, which are also their XML attribute names.
 const RESOURCE: [&str; 5] = ["active", "orphaned", "blocked", "failed", "failure_ignored"];
 
-/// What `crm_mon` shows of this CIB, as families. `old_roles` says `master` and `slave`.
+/// Converts the `crm_mon` view of this CIB to metric families. `old_roles` selects the names
+/// `master` and `slave`.
 pub(super) fn pacemaker(cib: &Cib, old_roles: bool) -> Vec<Family> {
     let look = Look {
         form: Form::Xml,
@@ -61,13 +63,13 @@ pub(super) fn pacemaker(cib: &Cib, old_roles: bool) -> Vec<Family> {
     ]
 }
 
-/// 1 for an attribute that says yes, 0 for one that does not or is not there.
+/// Returns 1 if the attribute is true, and 0 if it is false or missing.
 fn yes(element: Option<&Element>, name: &str) -> f64 {
     let value = element.and_then(|element| element.get(name));
     f64::from(u8::from(text::is_true(value)))
 }
 
-/// Roles in small letters, and as they were called before Pacemaker 2.1 where that is wanted.
+/// Formats roles in lower case, optionally with the names used before Pacemaker 2.1.
 struct Role {
     old_roles: bool,
 }
@@ -124,7 +126,7 @@ fn attributes(list: Option<&Element>) -> Family {
     family
 }
 
-/// Within what a resource is.
+/// The group and clone that contain a resource.
 #[derive(Clone, Copy, Default)]
 struct Within<'e> {
     group: &'e str,
@@ -147,7 +149,7 @@ fn resource<'e>(family: &mut Family, element: &'e Element, within: Within<'e>, r
     let id = element.id().unwrap_or_default();
     let inner = match element.tag() {
         "group" => Within {
-            // The instance of a cloned group has its number in its id, which changes from node to node.
+            // Strip the instance number of a cloned group, which varies between nodes.
             group: id.split_once(':').map_or(id, |(base, _)| base),
             ..within
         },
@@ -159,7 +161,7 @@ fn resource<'e>(family: &mut Family, element: &'e Element, within: Within<'e>, r
         "resource" => {
             let on = element.children_named("node");
             let on: Vec<&str> = on.filter_map(|node| node.get("name")).collect();
-            // What runs nowhere has its lines, too.
+            // A stopped resource has series too.
             let on = if on.is_empty() { vec![""] } else { on };
             let word = role.word(of("role"));
             for node in on {
@@ -186,7 +188,7 @@ fn resource<'e>(family: &mut Family, element: &'e Element, within: Within<'e>, r
     }
 }
 
-/// Fail counts and migration thresholds, of every resource that has a history on a node.
+/// Returns the fail counts and migration thresholds of every resource that has a history on a node.
 fn history(list: Option<&Element>) -> (Family, Family) {
     let mut counts = Family::gauge(
         "ha_cluster_pacemaker_fail_count",
@@ -239,7 +241,7 @@ fn location(cib: &Element, role: &Role) -> Family {
     family
 }
 
-/// What Corosync's tools show of the members.
+/// Returns the membership metrics that Corosync's tools would report.
 pub(super) fn corosync(ring: &Ring) -> Vec<Family> {
     let (expected, total) = ring.votes();
     let mut votes = Family::gauge(
@@ -281,7 +283,7 @@ pub(super) fn corosync(ring: &Ring) -> Vec<Family> {
     ]
 }
 
-/// Each address of this node is a ring.
+/// Returns the ring metrics, treating each address of this node as a ring.
 fn rings(ring: &Ring) -> (Family, Family) {
     let mut rings = Family::gauge(
         "ha_cluster_corosync_rings",
@@ -296,7 +298,8 @@ fn rings(ring: &Ring) -> (Family, Family) {
             ("address", &*address.ip().to_string()),
             ("node_id", &ring.status.me.to_string()),
             ("number", &number.to_string()),
-            // Corosync's changes with each election, and would make a new series each time.
+            // Corosync's ring id changes with every election, which would create a new series each
+            // time.
             ("ring_id", &ring.status.name),
         ];
         rings.add(&labels, f64::from(u8::from(well)));

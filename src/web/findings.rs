@@ -1,4 +1,5 @@
-//! How many things `crm doctor` finds. The leader's process asks once an hour, for every node looks at its agents and disks then.
+//! Metric for the number of `crm doctor` findings. The leader's web process runs the checks only
+//! once an hour, because they make every node inspect its agents and disks.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,17 +14,17 @@ use crate::clock::{self, Mono};
 use crate::counts::Family;
 use crate::rpc::{AdminAnswer, AdminCall, Client, NodeReport};
 
-/// Another node may lead meanwhile.
+/// Interval for checking whether this node is the leader.
 const PAUSE: Duration = Duration::from_secs(60);
-/// For so long an answer counts.
+/// How long a result stays valid.
 const FRESH_MS: u64 = 3_600_000;
-/// Nodes that are away are waited for.
+/// Timeout for the checks, which wait for unreachable nodes.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// So many dangers, warnings and notes.
+/// Number of dangers, warnings and notes.
 pub(super) type Found = [usize; 3];
 
-/// Asks for ever.
+/// Refreshes the findings forever.
 pub(super) async fn keep(metrics: Arc<Mutex<Metrics>>, socket: &Path) {
     let mut asked = None;
     loop {
@@ -43,7 +44,8 @@ pub(super) async fn keep(metrics: Arc<Mutex<Metrics>>, socket: &Path) {
     }
 }
 
-/// What is found; nothing where this node does not lead, and nothing new while what is known is fresh.
+/// Runs the checks. Returns `None` if this node is not the leader, and `Some(None)` while the last
+/// result is still valid.
 async fn look(metrics: &Mutex<Metrics>, socket: &Path, is_fresh: bool) -> Option<Option<Found>> {
     let seen = metrics.lock().await.seen().await.ok()?;
     let (status, cib) = (seen.status, seen.cib);
@@ -79,7 +81,7 @@ async fn look(metrics: &Mutex<Metrics>, socket: &Path, is_fresh: bool) -> Option
     examined.await.ok().map(Some)
 }
 
-/// As a family.
+/// Returns the findings as a metric family.
 pub(super) fn family(found: Found) -> Family {
     let mut family = Family::gauge(
         "systole_findings",

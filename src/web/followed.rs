@@ -1,21 +1,23 @@
-//! The CIB as it was after each change, made from what the daemon tells of them: a node may be lost and replaced between two looks.
+//! Reconstructs the CIB after every change from the daemon's change notices. Polling would miss a
+//! node that is lost and recovered from between two polls.
 
 use crate::cib::{Cib, Patch};
 use crate::clock::Mono;
 use crate::rpc::ChangeNotice;
 use crate::xml::{Limits, parse};
 
-/// A change, and when it arrived.
+/// A change notice and its arrival time.
 pub(super) type News = (Mono, ChangeNotice);
 
-/// The newest CIB that is known, if one is.
+/// The latest known CIB, if any.
 #[derive(Default)]
 pub(super) struct Followed {
     newest: Option<Cib>,
 }
 
 impl Followed {
-    /// What it became, step by step. After a change that does not fit nothing is known, until a CIB is [taken](Self::take).
+    /// Applies the notices and returns each resulting CIB. After a patch that does not apply, the
+    /// CIB is unknown until the next [`take`](Self::take).
     pub(super) fn follow(&mut self, news: &[News]) -> Vec<(Mono, Cib)> {
         let mut states = Vec::new();
         for (at, notice) in news {
@@ -25,11 +27,11 @@ impl Followed {
             let patch = notice.patch.as_ref();
             let patch = patch.and_then(|text| parse(text, &Limits::STORED).ok());
             let Some(patch) = patch.and_then(|patch| Patch::from_element(&patch).ok()) else {
-                // What changed nothing has no patch, and the version it had.
+                // A no-op write has no patch and leaves the version unchanged.
                 self.newest = Some(known).filter(|it| it.version().to_string() == notice.version);
                 continue;
             };
-            // It was in what was read.
+            // This change is already included in the known CIB.
             if patch.target.is_some_and(|target| target <= known.version()) {
                 self.newest = Some(known);
                 continue;
@@ -45,12 +47,12 @@ impl Followed {
         states
     }
 
-    /// The newest one, if it is known.
+    /// Returns the latest CIB, if it is known.
     pub(super) fn newest(&self) -> Option<&Cib> {
         self.newest.as_ref()
     }
 
-    /// Goes on from this one.
+    /// Sets the CIB to which later notices are applied.
     pub(super) fn take(&mut self, cib: Cib) {
         self.newest = Some(cib);
     }
@@ -63,7 +65,7 @@ mod tests {
     use crate::xml::{Element, write};
 
     #[test]
-    fn each_step_is_seen_and_none_twice() {
+    fn yields_each_change_exactly_once() {
         let mut cib = Cib::empty();
         let mut followed = Followed::default();
         followed.take(cib.clone());
@@ -94,7 +96,7 @@ mod tests {
         assert_eq!(has(&followed.follow(&news[..2])), [1, 2]);
         assert_eq!(has(&followed.follow(&news)), [3]);
         assert_eq!(followed.newest().map(Cib::version), Some(cib.version()));
-        // One is missing.
+        // One notice is missing.
         followed.take(Cib::empty());
         assert!(followed.follow(&news[1..]).is_empty());
         assert!(followed.newest().is_none());

@@ -1,5 +1,6 @@
-//! What the loss of any one node would mean. That is worked out by the leader's process alone, after the configuration or the
-//! set of nodes has changed, and not too often: it plays the loss of every node through.
+//! Forecast of the effect of losing any single node. It simulates the loss of every node, so only
+//! the leader's web process computes it, at a limited rate, after the configuration or the set of
+//! online nodes changes.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +10,16 @@ use crate::clock::Mono;
 use crate::counts::Family;
 use crate::rpc::ClusterStatus;
 
-/// Between two looks.
+/// Minimum interval between forecasts.
 const PAUSE_MS: u64 = 60_000;
-/// Where one took longer than this, the next one has to wait for longer.
+/// A forecast that takes longer than this switches to the longer interval.
 const LONG_MS: u64 = 5_000;
 const LONG_PAUSE_MS: u64 = 3_600_000;
 
-/// The last look, and what it was made from.
+/// The latest forecast and its inputs.
 #[derive(Debug, Default)]
 pub(super) struct Foresight {
-    /// The configuration's version and the nodes that were there.
+    /// The configuration version and the online nodes.
     from: String,
     began: Option<Mono>,
     is_slow: bool,
@@ -26,7 +27,7 @@ pub(super) struct Foresight {
 }
 
 impl Foresight {
-    /// Whether there is something new to be foreseen, which the caller then does.
+    /// Returns whether a new forecast is due. If so, the caller must compute it.
     pub(super) fn begin(&mut self, now: Mono, cib: &Cib, status: &ClusterStatus) -> bool {
         if status.leader != Some(status.me) {
             *self = Self::default();
@@ -58,13 +59,13 @@ impl Foresight {
         true
     }
 
-    /// Takes what was found.
+    /// Stores the result of a forecast.
     pub(super) fn take(&mut self, found: BTreeMap<String, Prospect>) {
         let took_ms = self.began.map_or(0, |at| Mono::now().since(at));
         (self.found, self.is_slow) = (found, took_ms > LONG_MS);
     }
 
-    /// As it was last foreseen.
+    /// Returns the latest forecast as metric families.
     pub(super) fn families(&self) -> [Family; 2] {
         let mut survives = Family::gauge(
             "systole_survives_one_loss",

@@ -1,5 +1,5 @@
-//! The newest changes of the CIB, each with its place in the cluster's log. That is the same on all nodes: who heard them up to some
-//! place goes on from there, at whatever node.
+//! Change feed: the latest CIB changes with their log indexes. Indexes are the same on all nodes,
+//! so a client can resume from its last index on any node.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -11,44 +11,45 @@ use crate::rpc::ChangeNotice;
 use crate::terms::TransitionKey;
 use crate::xml::{Element, Limits, parse};
 
-/// So many are kept.
+/// Maximum number of retained changes.
 const MOST: usize = 2_000;
-/// So many names are told of one change.
+/// Maximum number of ids or operations listed per change.
 const NAMED: usize = 100;
 
-/// One change. It says what changed and not how: that is read with the rights of who wants to know.
+/// One change. It lists what changed but not how; clients read the details with their own
+/// permissions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Happened {
-    /// Its place in the log.
+    /// Log index of the change.
     pub(super) index: u64,
-    /// The version of the CIB after it.
+    /// The CIB version after the change.
     pub(super) version: String,
-    /// The configuration is another one.
+    /// Whether the configuration changed.
     pub(super) configuration: bool,
-    /// Ids of nodes of which something else is known.
+    /// Ids of the nodes whose status changed.
     pub(super) nodes: BTreeSet<String>,
-    /// Ids of objects of the configuration, and of resources with which something was done.
+    /// Ids of the changed configuration objects, and of resources with new operations.
     pub(super) objects: BTreeSet<String>,
-    /// What agents did.
+    /// Completed resource operations.
     #[serde(skip)]
     pub(super) operations: Vec<Event>,
-    /// To which transitions that belongs, and what is only begun.
+    /// The transitions of those operations and of pending ones.
     #[serde(skip)]
     pub(super) transitions: BTreeSet<i64>,
 }
 
-/// Those that are kept.
+/// The retained changes.
 #[derive(Debug, Default)]
 pub(super) struct Kept {
-    /// What came after this place is here.
+    /// All changes after this index are retained.
     from: u64,
-    /// The version after the newest one, as far as that is known.
+    /// The CIB version after the latest change, if known.
     version: String,
     newest: VecDeque<Happened>,
 }
 
 impl Kept {
-    /// From this place on, all are heard. What was before may have a gap behind it.
+    /// Starts a subscription at this index. Earlier changes are discarded if there may be a gap.
     pub(super) fn begin(&mut self, from: u64) {
         if from > self.until() {
             self.newest.clear();
@@ -56,7 +57,7 @@ impl Kept {
         }
     }
 
-    /// One more.
+    /// Records a change.
     pub(super) fn hear(&mut self, notice: &ChangeNotice) {
         if notice.index <= self.until() {
             return;
@@ -64,7 +65,8 @@ impl Kept {
         let patch = notice.patch.as_ref();
         let patch = patch.and_then(|text| parse(text, &Limits::STORED).ok());
         let Some(patch) = patch.and_then(|patch| Patch::from_element(&patch).ok()) else {
-            // What changed nothing has none; nor has what was too much, and then all has to be read again.
+            // There is no patch for a no-op or an oversized change. After the latter, clients must
+            // reread everything.
             if notice.version != self.version {
                 self.newest.clear();
                 self.from = notice.index;
@@ -81,12 +83,12 @@ impl Kept {
         self.newest.push_back(of(notice, &patch));
     }
 
-    /// The place of the newest one.
+    /// Returns the index of the latest change.
     pub(super) fn until(&self) -> u64 {
         self.newest.back().map_or(self.from, |it| it.index)
     }
 
-    /// What came after this place; none if not all of that is kept.
+    /// Returns the changes after this index, or `None` if not all of them are retained.
     pub(super) fn after(&self, index: u64) -> Option<Vec<Happened>> {
         let all = index >= self.from && index <= self.until();
         let later = self.newest.iter().filter(|it| it.index > index);
@@ -133,7 +135,7 @@ fn of(notice: &ChangeNotice, patch: &Patch) -> Happened {
             if into.len() < NAMED {
                 into.insert(id.to_owned());
             }
-            // What is inside an object belongs to it.
+            // A change inside an object is attributed to that object.
             if !is_status {
                 break;
             }
@@ -142,12 +144,12 @@ fn of(notice: &ChangeNotice, patch: &Patch) -> Happened {
     found
 }
 
-/// What agents did, as far as this new or changed part of the status tells.
+/// Collects the resource operations in this new or changed part of the status.
 fn worked(found: &mut Happened, path: &str, part: &Element) {
     let inside = path.split('/').map(step).rev();
     let mut inside = inside.filter(|(tag, _)| *tag == "lrm_resource");
     let above = inside.next().and_then(|(_, id)| id).unwrap_or_default();
-    // Below a resource that is new, or by itself below one that is known.
+    // An operation is either inside a new resource element, or added alone to an existing one.
     let resources = part.descendants().filter(|it| it.tag() == "lrm_resource");
     let below = resources.flat_map(|rsc| {
         let ops = rsc.children_named("lrm_rsc_op");
@@ -163,14 +165,14 @@ fn worked(found: &mut Happened, path: &str, part: &Element) {
         let number = number.filter(|number| *number >= 0);
         found.transitions.extend(number);
         let done = done(op.get("on_node").unwrap_or_default(), rsc, op);
-        // The same one is recorded as the last one and as the last failure.
+        // The same operation is recorded as both the last operation and the last failure.
         if let Some(done) = done.filter(|done| !done.routine && !found.operations.contains(done)) {
             found.operations.push(done);
         }
     }
 }
 
-/// `primitive[@id='vip']` is a `primitive` called `vip`.
+/// Splits a path step such as `primitive[@id='vip']` into its tag and id.
 fn step(text: &str) -> (&str, Option<&str>) {
     match text.split_once("[@id='") {
         Some((tag, id)) => (tag, id.strip_suffix("']")),
@@ -195,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_told_what_changed_and_not_how() {
+    fn lists_changed_objects_without_their_content() {
         let with = |resources: &str, status: &str| {
             format!(
                 "<cib><configuration><resources>{resources}</resources></configuration><status>{status}</status></cib>"
@@ -228,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_and_whoever_waited_for_them_is_told() {
+    fn evicts_oldest_changes_and_reports_the_gap() {
         let mut kept = Kept::default();
         let text = |n: u64| write::compact(&Element::new("cib").with("epoch", n.to_string()));
         for n in 1..=MOST as u64 + 1 {

@@ -1,5 +1,6 @@
-//! One answer for all who scrape within a second, made of three parts: what follows from the CIB, kept until that changes; what
-//! the daemon says now, and what was seen since this process started; and, when the daemon says nothing, that.
+//! The `/metrics` response, shared by all scrapes within one second. It combines metrics derived
+//! from the CIB, cached until it changes, with the daemon's current values and what this process
+//! has observed. If the daemon is down, it reports that instead.
 
 use super::daemon::{Daemon, Seen};
 use super::diary::Diary;
@@ -18,18 +19,19 @@ use crate::counts::Family;
 use crate::process::Usage;
 use crate::rpc::{ClusterStatus, MetricsSettings, Paths, Tellers};
 
-/// Scrapes within this time share an answer: ten servers cost what one does.
+/// Scrapes within this time share one response, so ten scrapers cost as much as one.
 const SHARED_MS: u64 = 1_000;
-/// Time alone changes little of what follows from a CIB: a rule that begins to hold, a failure that is forgotten.
+/// Maximum age of CIB-derived metrics. Time alone changes few of them: a rule takes effect, or a
+/// failure expires.
 const KEPT_MS: u64 = 30_000;
-/// Changes that would take longer than this to be read one by one are read at once.
+/// If processing queued changes one by one would take longer than this, only the last is processed.
 const BEHIND_MS: u64 = 2_000;
-/// So many lines from each node are a burden for who scrapes them.
+/// Number of series per node above which a warning about scrape size is logged.
 const MANY: usize = 20_000;
-/// What is scraped, in the words of ha_cluster_exporter.
+/// Collector names, as used by ha_cluster_exporter.
 const COLLECTORS: [&str; 2] = ["corosync", "pacemaker"];
 
-/// Families, and their text once somebody wanted it.
+/// Metric families and their lazily rendered text.
 #[derive(Default)]
 struct Part {
     families: Vec<Family>,
@@ -50,7 +52,7 @@ impl Part {
     }
 }
 
-/// What follows from one CIB.
+/// The metrics derived from one CIB.
 struct OfCib {
     mark: String,
     old_roles: bool,
@@ -59,29 +61,29 @@ struct OfCib {
     part: Part,
 }
 
-/// What is served.
+/// State of the metrics endpoint.
 pub(super) struct Metrics {
     daemon: Daemon,
     of_cib: Option<OfCib>,
     now: Option<(Mono, Part)>,
     followed: Followed,
-    /// How long it took to read one CIB for outages.
+    /// Time taken to analyse one CIB for outages.
     step_ms: u64,
     outages: Outages,
-    /// What was seen to happen.
+    /// The observed events.
     pub(super) diary: Diary,
-    /// What the loss of a node would mean.
+    /// The node loss forecast.
     pub(super) foresight: Foresight,
-    /// What `crm doctor` found, if this node was the one to ask.
+    /// The findings of `crm doctor`, if this node ran the checks.
     pub(super) findings: Option<Found>,
-    /// Why replicated disks could not be asked for, as the log has it.
+    /// The last DRBD error that was logged.
     drbd_trouble: Option<String>,
-    /// It was said that the text is long.
+    /// Whether the warning about scrape size has been logged.
     is_long: bool,
 }
 
 impl Metrics {
-    /// Those of the node with these paths.
+    /// Creates the metrics of the node with these paths.
     pub(super) fn new(paths: &Paths) -> Self {
         Self {
             daemon: Daemon::new(paths.socket.clone()),
@@ -98,7 +100,7 @@ impl Metrics {
         }
     }
 
-    /// The text.
+    /// Renders the metrics.
     pub(super) async fn text(&mut self, form: Form, settings: &MetricsSettings) -> String {
         let fresh = |(at, _): &(Mono, Part)| Mono::now().since(*at) < SHARED_MS;
         if !self.now.as_ref().is_some_and(fresh) {
@@ -120,15 +122,15 @@ impl Metrics {
         out
     }
 
-    /// What the daemon says now.
+    /// Fetches the daemon's current state.
     ///
     /// # Errors
-    /// Says why it does not.
+    /// Why the daemon did not respond.
     pub(super) async fn seen(&mut self) -> Result<Seen, String> {
         self.daemon.look(None).await
     }
 
-    /// Takes note of changes. Tells what there is to foresee from, if there is something new.
+    /// Processes change notices. Returns the input for a new forecast if one is due.
     pub(super) async fn changed(&mut self, news: &[News]) -> Option<(Cib, ClusterStatus)> {
         let mut states = self.followed.follow(news);
         let known = self.followed.newest().cloned();
@@ -138,11 +140,11 @@ impl Metrics {
             self.followed.take(seen.cib.clone());
             states.push((Mono::now(), seen.cib.clone()));
         }
-        // To one that is cut off everybody else seems to be gone, and what they run.
+        // To a partitioned node, all other nodes and their resources appear to be down.
         if !seen.status.quorate {
             return None;
         }
-        // Where many changes came at once in a large cluster, only what came of them counts.
+        // After a burst of changes in a large cluster, process only the final state.
         let late = self.step_ms.saturating_mul(states.len() as u64) > BEHIND_MS;
         let states = states.split_off(if late { states.len() - 1 } else { 0 });
         let (began, count) = (Mono::now(), states.len().max(1) as u64);
@@ -165,7 +167,7 @@ impl Metrics {
             self.outages.look(at, found, heard);
             diary.away(self.outages.over());
         }
-        // Why the cluster does something takes as long to find out as it took to decide it.
+        // Explaining a decision takes as long as making it, so do not block the runtime.
         let decided = tokio::task::spawn_blocking(move || {
             diary.decide();
             diary
@@ -175,7 +177,8 @@ impl Metrics {
         wanted.then_some((seen.cib, seen.status))
     }
 
-    /// Asks the daemon. What is known of the cluster goes when it does not answer: who scrapes sees at once that it is old.
+    /// Queries the daemon. If it does not respond, the cluster metrics are dropped, so that
+    /// scrapers never see stale values.
     async fn look(&mut self, settings: &MetricsSettings) -> Vec<Family> {
         let began = Mono::now();
         let usage = Usage::families([("web", Usage::own())]);
@@ -184,7 +187,7 @@ impl Metrics {
                 let mut families = self.of(seen, began, settings).await;
                 for family in usage {
                     match families.iter_mut().find(|it| it.name == family.name) {
-                        // All lines of one family stand together.
+                        // All samples of a family must be adjacent.
                         Some(known) => known.samples.extend(family.samples),
                         None => families.push(family),
                     }
@@ -202,7 +205,7 @@ impl Metrics {
         }
     }
 
-    /// They are this machine's own, and there without the daemon, too.
+    /// Adds the DRBD metrics, which are local and available without the daemon.
     async fn add_drbd(&mut self, families: &mut Vec<Family>) {
         let began = Mono::now();
         let (disks, trouble) = match drbd::ask().await {
@@ -258,7 +261,7 @@ impl Metrics {
         families
     }
 
-    /// Says once that the same long text comes from each node.
+    /// Warns once if every node serves the same large set of metrics.
     fn tell_of_length(&mut self, tellers: Tellers) {
         let families = self.of_cib.iter().flat_map(|it| &it.part.families);
         let lines: usize = families.map(|family| family.samples.len()).sum();
@@ -270,7 +273,7 @@ impl Metrics {
         }
     }
 
-    /// Reads a CIB that is new, and tells how long that took.
+    /// Refreshes the CIB-derived metrics if needed, and returns how long computing them took.
     async fn read(&mut self, mark: &str, cib: &Cib, old_roles: bool) -> u64 {
         let now = Mono::now();
         let known = self.of_cib.as_ref().filter(|known| {
@@ -304,7 +307,8 @@ impl Metrics {
     }
 }
 
-/// Whether this node tells of the cluster. Where nobody leads, each one does: nothing may disappear without quorum.
+/// Returns whether this node serves cluster-wide metrics. Without a leader every node does, so that
+/// they do not disappear without quorum.
 fn tells(tellers: Tellers, status: &ClusterStatus) -> bool {
     tellers == Tellers::All || status.leader.is_none_or(|leader| leader == status.me)
 }
@@ -337,7 +341,7 @@ mod tests {
     use crate::terms::NodeId;
 
     #[test]
-    fn the_cluster_is_told_by_all_or_by_who_leads() {
+    fn cluster_metrics_are_served_by_all_nodes_or_the_leader() {
         let seen = |leader| ClusterStatus {
             me: NodeId(2),
             leader,

@@ -1,8 +1,10 @@
-//! What people and programs see of a cluster over HTTP. It is a process of its own, so that the daemon stays small and
-//! somebody is left to say that it is gone.
-//! Enters: requests; what the daemon of this node answers over the tools' socket.
-//! Leaves: metrics as text; alert rules and a dashboard that fit them; a page for people.
-//! May touch: its port, the tools' socket, this machine's settings. It decides nothing.
+//! The HTTP server: web UI, REST API and metrics. It is a separate process, which keeps the daemon
+//! small and can report when the daemon is down.
+//!
+//! Inputs: HTTP requests; responses from the local daemon's client socket.
+//! Outputs: metrics, matching alert rules and a dashboard, and the web UI.
+//! Side effects: listens on its port, uses the daemon's client socket, reads this host's settings.
+//! It makes no cluster decisions.
 
 mod api;
 mod balanced;
@@ -39,7 +41,7 @@ use clap::{Args, Subcommand};
 use crate::rpc::Paths;
 use crate::terms::CrmExit;
 
-/// Where ha_cluster_exporter is asked, too.
+/// The default port, the same as ha_cluster_exporter's.
 pub const PORT: u16 = 9664;
 
 /// Alert rules for Prometheus.
@@ -50,21 +52,22 @@ const DASHBOARD: &str = include_str!("assets/dashboard.json");
 /// `systole web`.
 #[derive(Debug, Args)]
 pub struct Web {
-    /// Print something that fits what this release serves, instead of serving it
+    /// Print monitoring configuration for this release instead of starting the server
     #[command(subcommand)]
     command: Option<Print>,
-    /// Directory of the node
+    /// Node directory
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
-    /// Where to listen, as ADDRESS:PORT; port 9664 of all addresses if not given
+    /// Listen address, as ADDRESS:PORT; defaults to port 9664 on all addresses
     #[arg(long)]
     listen: Option<SocketAddr>,
-    /// Show other clusters on a machine that belongs to none: `clusters` below [web] in /etc/systole/systole.toml, or in DIR/systole.toml
+    /// Show only other clusters, on a host that belongs to none; reads `clusters` under [web] in
+    /// /etc/systole/systole.toml or DIR/systole.toml
     #[arg(long)]
     only_clusters: bool,
 }
 
-/// What can be printed.
+/// Subcommands that print monitoring configuration.
 #[derive(Debug, Subcommand)]
 enum Print {
     /// Print alert rules for Prometheus
@@ -75,7 +78,7 @@ enum Print {
     Dashboard,
 }
 
-/// Serves until it is ended, or prints what was asked for.
+/// Serves until terminated, or prints the requested file.
 pub fn run(web: &Web) -> ExitCode {
     let text = match &web.command {
         Some(Print::Rules) => RULES,
@@ -92,9 +95,9 @@ fn serving(web: &Web) -> ExitCode {
     let paths = Paths::of(web.dir.as_deref());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        // A forecast takes one for seconds; pages and metrics must not wait for it.
+        // A forecast occupies a thread for seconds; pages and metrics must not wait for it.
         .max_blocking_threads(8)
-        // What reads a configuration follows it by recursion. Only touched pages count.
+        // Configuration parsing is recursive. Only touched stack pages use memory.
         .thread_stack_size(16 << 20)
         .build();
     let served = match runtime {

@@ -1,8 +1,8 @@
-//! Who may read: networks, as they are written in the settings.
+//! Network allowlists, as written in the settings.
 
 use std::net::IpAddr;
 
-/// An address, or all that begin like it.
+/// An IP address or CIDR prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Network {
     address: IpAddr,
@@ -10,7 +10,7 @@ struct Network {
 }
 
 impl Network {
-    /// `192.0.2.7`, `192.0.2.0/24` or `2001:db8::/32`.
+    /// Parses `192.0.2.7`, `192.0.2.0/24` or `2001:db8::/32`.
     fn read(text: &str) -> Option<Self> {
         let (address, bits) = match text.trim().split_once('/') {
             Some((address, bits)) => (address, Some(bits)),
@@ -37,12 +37,12 @@ impl Network {
     }
 }
 
-/// Whether one of the networks has this address.
+/// Returns whether any of the networks contains this address.
 ///
 /// # Errors
-/// Names what is none.
+/// Names the entry that is not a valid network.
 pub(super) fn allow(networks: &[String], from: IpAddr) -> Result<bool, String> {
-    // A socket for both kinds shows IPv4 in the clothes of IPv6.
+    // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses.
     let from = from.to_canonical();
     let mut found = false;
     for text in networks {
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_network_has_its_addresses_and_no_others() {
+    fn matches_only_addresses_in_the_network() {
         let may = |networks: &[&str], from: &str| {
             let networks: Vec<String> = networks.iter().map(ToString::to_string).collect();
             allow(&networks, from.parse().expect("an address"))

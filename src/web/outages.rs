@@ -1,6 +1,8 @@
-//! Since when each service has been away, and for how long in all. Pure: it is told what runs, and when others were heard.
+//! Tracks each service's current outage and total downtime. Pure: the caller supplies what is
+//! running and when nodes were last heard.
 //!
-//! What ran on a node that is lost has been away since that node's last sign of life, which is what its clients saw.
+//! An outage on a lost node starts when that node was last heard, which matches what its clients
+//! saw.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,35 +10,36 @@ use crate::cli::analysis::service::Service;
 use crate::clock::Mono;
 use crate::counts::{Family, Kind};
 
-/// What is known of every service that is configured.
+/// Outage state of every configured service.
 #[derive(Debug, Default)]
 pub(super) struct Outages {
     known: BTreeMap<String, Known>,
     over: Vec<Outage>,
 }
 
-/// One that is over.
+/// An outage that has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Outage {
-    /// What was away.
+    /// The affected service.
     pub(super) service: String,
-    /// Since when.
+    /// Start of the outage.
     pub(super) from: Mono,
-    /// Until when.
+    /// End of the outage.
     pub(super) until: Mono,
 }
 
 #[derive(Debug, Default)]
 struct Known {
     away_since: Option<Mono>,
-    /// Of outages that are over.
+    /// Total duration of the outages that have ended.
     sum_ms: u64,
-    /// Where it ran last.
+    /// The nodes on which the service last ran.
     on: Vec<String>,
 }
 
 impl Outages {
-    /// Takes a new look. `heard` says when a node gave its last sign of life, if that is known.
+    /// Updates the state from a new observation. `heard` returns when a node was last heard, if
+    /// known.
     pub(super) fn look(
         &mut self,
         now: Mono,
@@ -55,7 +58,8 @@ impl Outages {
             }
             if let Some(since) = known.away_since.take() {
                 known.sum_ms += now.since(since);
-                // One that was told to stop meanwhile did not come back, and one that never ran was not missed.
+                // Record only recoveries: skip a service that was stopped on request or has never
+                // run.
                 if service.runs && !known.on.is_empty() {
                     self.over.push(Outage {
                         service: id,
@@ -68,12 +72,12 @@ impl Outages {
         }
     }
 
-    /// Those that ended since this was last asked.
+    /// Returns the outages that ended since the last call.
     pub(super) fn over(&mut self) -> Vec<Outage> {
         std::mem::take(&mut self.over)
     }
 
-    /// As they are now.
+    /// Returns the current values as metric families.
     pub(super) fn families(&self, now: Mono) -> [Family; 2] {
         let mut away = Family::gauge(
             "systole_resource_down_seconds",
@@ -121,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_begins_with_the_last_sign_of_life() {
+    fn outage_starts_when_the_node_was_last_heard() {
         let mut outages = Outages::default();
         look(&mut outages, 5_000, true, &["h1"], &[]);
         assert_eq!(seconds(&outages, 9_000), [0.0, 0.0]);
@@ -134,13 +138,13 @@ mod tests {
             panic!("it was away once");
         };
         assert_eq!((over.from, over.until), (Mono(9_400), Mono(11_400)));
-        // On a node that is there it ended just now.
+        // On a node that is still online, the outage starts now.
         look(&mut outages, 20_000, true, &[], &["h1"]);
         assert_eq!(seconds(&outages, 20_500), [0.5, 2.5]);
     }
 
     #[test]
-    fn what_is_told_to_stop_is_not_away() {
+    fn requested_stop_is_not_an_outage() {
         let mut outages = Outages::default();
         look(&mut outages, 1_000, true, &[], &[]);
         look(&mut outages, 2_000, false, &[], &[]);

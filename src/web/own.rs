@@ -1,4 +1,4 @@
-//! What only this program knows of a cluster: how safe it is, and how close it was.
+//! Systole's own metrics: how well the cluster is protected, and how close it came to its limits.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::clock;
 use crate::counts::{Family, Kind};
 use crate::rpc::{ClusterStatus, PathState};
 
-/// What protects a node, in all words that there are for it.
+/// All mechanisms that can protect a node.
 const PROTECTION: [&str; 5] = ["fencing", "watchdog", "lease", "nothing", "unknown"];
 
 fn flag(yes: bool) -> f64 {
@@ -24,7 +24,7 @@ fn seconds(ms: f64) -> f64 {
     ms / 1000.0
 }
 
-/// What follows from the CIB alone.
+/// Returns the metrics derived from the CIB alone.
 pub(super) fn of_cib(cib: &Cib) -> Vec<Family> {
     let facts = facts_of(cib);
     let mut protection = Family::gauge(
@@ -57,7 +57,7 @@ pub(super) fn of_cib(cib: &Cib) -> Vec<Family> {
     families
 }
 
-/// What the daemon says of itself and of the others.
+/// Returns the metrics from the daemon's status of itself and its peers.
 pub(super) fn of_status(status: &ClusterStatus) -> Vec<Family> {
     let more = &status.more;
     let me = status.members.iter().find(|it| it.id == status.me);
@@ -136,8 +136,8 @@ fn number(value: &Value) -> f64 {
     value.as_f64().unwrap_or(0.0)
 }
 
-/// Counters that are there from the beginning, since the first failure would not be an increase else: the label that names
-/// what is configured, and the words of the other one.
+/// Counters that are initialized to 0, so that their first increment shows as an increase. Each has
+/// its name, the label for the configured object, and a second label with its values.
 const STARTS: [(&str, &str, &str, &[&str]); 8] = [
     ("systole_fencing", "node", "result", &["success", "failed"]),
     (
@@ -169,7 +169,8 @@ const STARTS: [(&str, &str, &str, &[&str]); 8] = [
     ("systole_action_failures", "resource", "", &[""]),
 ];
 
-/// What the daemon counted, for what is configured now: that begins at 0, and what was deleted is gone.
+/// Aligns the daemon's counters with the configuration: configured objects start at 0, and deleted
+/// ones are dropped.
 pub(super) fn configured(
     mut families: Vec<Family>,
     status: &ClusterStatus,
@@ -185,7 +186,7 @@ pub(super) fn configured(
         family.samples.retain(|sample| {
             let mut labels = sample.labels.iter();
             let named = labels.find(|(name, _)| name == "resource");
-            // Parts of a bundle are called after it.
+            // A bundle's implicit resources have its id as their prefix.
             let made = |id: &str| {
                 ids.iter()
                     .any(|bundle| id.starts_with(&format!("{bundle}-")))
@@ -232,7 +233,7 @@ fn paths(status: &ClusterStatus) -> [Family; 2] {
     for link in &status.links {
         let (peer, address) = (name_of(status, link.node), link.remote.ip().to_string());
         let labels = [("address", address.as_str()), ("peer", &peer)];
-        // One that was not tried yet says nothing of the network.
+        // A path that has not been tried yet has no state to report.
         if link.state != PathState::Unknown {
             up.add(&labels, flag(link.state == PathState::Up));
         }
@@ -258,7 +259,7 @@ fn certificates(status: &ClusterStatus) -> Family {
     family
 }
 
-/// Nothing where there is none.
+/// Returns the watchdog metrics; empty if there is no watchdog.
 fn watchdog(dog: &Value) -> Vec<Family> {
     if dog.is_null() {
         return Vec::new();

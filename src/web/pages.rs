@@ -1,5 +1,5 @@
-//! That something changed, for pages that are open. They are told no more than that: each fetches what it shows with the rights of
-//! who looks at it.
+//! Change notifications for open pages. They carry no content: each page fetches its own data with
+//! its user's permissions.
 
 use std::sync::{Arc, Mutex as Lock, PoisonError};
 use std::time::Duration;
@@ -12,25 +12,25 @@ use super::happened::{Happened, Kept};
 use super::metrics::Metrics;
 use crate::rpc::ChangeNotice;
 
-/// Between two looks at what no change of the CIB tells.
+/// Polling interval for state that is not in the CIB.
 const PULSE: Duration = Duration::from_secs(1);
-/// So long the end waits for who reads slowly.
+/// How long shutdown waits for slow subscribers.
 const FAREWELL: Duration = Duration::from_secs(1);
-/// So many pages may be open.
+/// Maximum number of subscribers.
 const PAGES: usize = 64;
 
-/// Who is to be told.
+/// The notification hub for open pages and event streams.
 pub(super) struct Pages {
     number: watch::Sender<u64>,
     first: Notify,
-    /// What is told when the process is to end.
+    /// The final message, set when the process is about to exit.
     farewell: watch::Sender<Option<String>>,
     own: Lock<Map<String, Value>>,
     kept: Lock<Kept>,
 }
 
 impl Pages {
-    /// Nobody listens yet.
+    /// Creates a hub without subscribers.
     pub(super) fn new() -> Self {
         Self {
             number: watch::Sender::new(0),
@@ -41,44 +41,45 @@ impl Pages {
         }
     }
 
-    /// All changes after this place in the log are heard from now on.
+    /// Records that all changes after this log index will be received.
     pub(super) fn begin(&self, index: u64) {
         self.kept().begin(index);
     }
 
-    /// These happened.
+    /// Records these changes.
     pub(super) fn hear<'n>(&self, notices: impl Iterator<Item = &'n ChangeNotice>) {
         let mut kept = self.kept();
         notices.for_each(|notice| kept.hear(notice));
     }
 
-    /// What happened after this place; none if that is not known.
+    /// Returns the changes after this log index, or `None` if they are not retained.
     pub(super) fn after(&self, index: u64) -> Option<Vec<Happened>> {
         self.kept().after(index)
     }
 
-    /// The place of the newest change.
+    /// Returns the log index of the latest change.
     pub(super) fn until(&self) -> u64 {
         self.kept().until()
     }
 
     fn kept(&self) -> std::sync::MutexGuard<'_, Kept> {
-        // Whoever panicked left whole changes behind.
+        // A panic cannot leave a partial change behind.
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Quorum, lease and paths of this node, as they were a moment ago.
+    /// Returns this node's most recently polled quorum, lease and network paths.
     pub(super) fn own(&self) -> Map<String, Value> {
         let own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
         own.clone()
     }
 
-    /// How often something was different.
+    /// Returns the number of notifications so far.
     pub(super) fn number(&self) -> u64 {
         *self.number.borrow()
     }
 
-    /// This process ends, and everybody is told where to go on. Returns when they are.
+    /// Tells all subscribers that this process is exiting and where to reconnect, then waits for
+    /// them to disconnect.
     pub(super) async fn leave(&self, word: String) {
         self.farewell.send_replace(Some(word));
         let end = tokio::time::Instant::now() + FAREWELL;
@@ -87,17 +88,17 @@ impl Pages {
         }
     }
 
-    /// Word of the end, once it is near.
+    /// Returns a receiver for the final message.
     pub(super) fn farewell(&self) -> watch::Receiver<Option<String>> {
         self.farewell.subscribe()
     }
 
-    /// Something is different now.
+    /// Notifies subscribers of a change.
     pub(super) fn tell(&self) {
         self.number.send_modify(|number| *number += 1);
     }
 
-    /// What a page waits on; none where too many do.
+    /// Subscribes to notifications. Returns `None` if there are too many subscribers.
     pub(super) fn listen(&self) -> Option<watch::Receiver<u64>> {
         if self.number.receiver_count() >= PAGES {
             return None;
@@ -107,7 +108,8 @@ impl Pages {
         Some(listener)
     }
 
-    /// Tells of a daemon that falls silent, of quorum, of paths, as long as somebody listens.
+    /// While there are subscribers, polls for changes in the daemon's availability, quorum and
+    /// network paths.
     pub(super) async fn keep(&self, metrics: Arc<Mutex<Metrics>>) {
         let mut known = String::new();
         loop {
@@ -126,7 +128,7 @@ impl Pages {
     }
 }
 
-/// What a node knows of itself; nothing if its daemon is gone.
+/// Returns the node's local state; empty if the daemon is down.
 fn own(seen: &Result<Seen, String>) -> Map<String, Value> {
     let Ok(Seen { status, .. }) = seen else {
         return Map::new();
@@ -146,7 +148,7 @@ fn own(seen: &Result<Seen, String>) -> Map<String, Value> {
         .collect()
 }
 
-/// What is shown and is in no CIB.
+/// Returns a fingerprint of the displayed state that is not in the CIB.
 fn pulse(seen: &Result<Seen, String>) -> String {
     let Ok(Seen { status, .. }) = seen else {
         return "gone".to_owned();

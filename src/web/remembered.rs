@@ -1,5 +1,5 @@
-//! What was decided before this process began to look, from all nodes that were the coordinator then: so the timeline does not begin
-//! with an upgrade of the page.
+//! Loads the decisions made before this process started, from every node that was the coordinator,
+//! so that upgrading the web process does not empty the timeline.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,16 +16,17 @@ use crate::cli::analysis::explain::{Asked, news};
 use crate::clock::Mono;
 use crate::rpc::Paths;
 
-/// The newest count.
+/// Number of recent transitions loaded.
 const MOST: usize = 50;
-/// What a large cluster decided takes a moment to understand, and is only a help.
+/// Time limit for loading. A large cluster's transitions are slow to explain, and they are
+/// optional.
 const PATIENCE_MS: u64 = 20_000;
-/// Before somebody has looked at a page, there is time.
+/// Delay before each attempt; the data is not needed until a page is opened.
 const PAUSE: Duration = Duration::from_secs(3);
-/// So many sentences of one decision.
+/// Maximum number of sentences per decision.
 const SENTENCES: usize = 6;
 
-/// Asks until a daemon has answered, and adds that to the diary.
+/// Retries until the daemon responds, then adds the decisions to the event log.
 pub(super) async fn learn(metrics: Arc<Mutex<Metrics>>, paths: Paths) {
     loop {
         tokio::time::sleep(PAUSE).await;
@@ -38,7 +39,7 @@ pub(super) async fn learn(metrics: Arc<Mutex<Metrics>>, paths: Paths) {
     }
 }
 
-/// Decisions with their reasons, the oldest first; none without a daemon.
+/// Returns the decisions with their reasons, oldest first, or `None` if the daemon is unavailable.
 fn decided(socket: &Path, data: &Path) -> Option<Vec<Note>> {
     let (began, mut access) = (Mono::now(), access::at(socket.to_owned()));
     let all = kept::list(&mut *access, data, MOST).ok()?;
@@ -50,7 +51,7 @@ fn decided(socket: &Path, data: &Path) -> Option<Vec<Note>> {
         if Mono::now().since(began) > PATIENCE_MS {
             break;
         }
-        // One may have been overwritten meanwhile.
+        // The input may have been overwritten in the meantime.
         let Ok(saved) = kept::read(&mut *access, data, one) else {
             continue;
         };
@@ -65,7 +66,7 @@ fn decided(socket: &Path, data: &Path) -> Option<Vec<Note>> {
         }
     }
     notes.reverse();
-    // The same is decided again until it is done.
+    // The same decision repeats until it has been carried out.
     notes.dedup_by(|later, earlier| later.what == earlier.what);
     Some(notes)
 }

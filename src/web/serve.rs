@@ -1,4 +1,4 @@
-//! The door: who may come in, and which path leads where.
+//! The HTTP listener: routing, and access control for metrics.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -26,19 +26,19 @@ use crate::cli::admin::facts::facts_of;
 use crate::process::cannot_listen;
 use crate::rpc::{MetricsSettings, Paths, WebSettings};
 
-/// Whoever ends this process waits no longer for the name of another node.
+/// How long shutdown waits to find another node for clients to use.
 const LAST_WORD: Duration = Duration::from_secs(2);
 
-/// What requests share.
+/// State shared by the request handlers.
 struct Shared {
     paths: Paths,
     metrics: Arc<Mutex<Metrics>>,
 }
 
-/// Listens and answers until the process is ended.
+/// Serves requests until the process is terminated.
 ///
 /// # Errors
-/// Names the address that can't be listened on.
+/// Names the address that cannot be bound.
 pub(super) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), String> {
     let listener = bind(listen).await?;
     let at = listener.local_addr().map_err(|e| e.to_string())?;
@@ -76,7 +76,7 @@ pub(super) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
         .with_state(shared)
         .merge(page)
         .merge(interface);
-    // Without systemd there is nobody to notify.
+    // Notification fails harmlessly without systemd.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
     tokio::spawn(super::outside::keep(settings, routes.clone()));
     let service = routes.into_make_service_with_connect_info::<Ends>();
@@ -86,7 +86,7 @@ pub(super) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
     }
 }
 
-/// Waits until the process is to end, and tells whoever listens which other node goes on.
+/// Waits for SIGTERM, then tells subscribers which other node to use.
 async fn farewell(metrics: Arc<Mutex<Metrics>>, pages: Arc<Pages>) -> Result<(), String> {
     let mut end = signal(SignalKind::terminate()).map_err(|e| e.to_string())?;
     end.recv().await;
@@ -110,7 +110,7 @@ async fn farewell(metrics: Arc<Mutex<Metrics>>, pages: Arc<Pages>) -> Result<(),
     Ok(())
 }
 
-/// All addresses, if none is named; those of IPv4 alone where the machine has no others.
+/// Binds the given address, or else all addresses; only IPv4 if the host has no IPv6.
 pub(super) async fn bind(listen: Option<SocketAddr>) -> Result<TcpListener, String> {
     let all = |ip| SocketAddr::new(ip, super::PORT);
     let wanted = listen.unwrap_or_else(|| all(IpAddr::V6(Ipv6Addr::UNSPECIFIED)));
@@ -127,9 +127,9 @@ pub(super) async fn bind(listen: Option<SocketAddr>) -> Result<TcpListener, Stri
 /// Both ends of a connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Ends {
-    /// Who asks.
+    /// The client's address.
     pub(super) peer: SocketAddr,
-    /// Our own address there.
+    /// The local address.
     pub(super) own: Option<SocketAddr>,
 }
 
@@ -163,10 +163,11 @@ async fn metrics(
     ([(header::CONTENT_TYPE, form.content_type())], text).into_response()
 }
 
-/// Whoever came through the gate needs no network that is named, but the right to read everything: so much is in the numbers.
+/// Authorizes a remote client with a token. It need not be in the allowlist, but must be allowed to
+/// read the whole CIB, since the metrics reveal that much.
 async fn known(shared: &Shared, visit: Visit) -> Result<MetricsSettings, (StatusCode, String)> {
     let seen = shared.metrics.lock().await.seen().await;
-    // Without a daemon there is nothing to tell but that.
+    // Without a daemon, the metrics reveal only that it is down.
     if let Ok(seen) = seen {
         let known = tokio::task::spawn_blocking(move || visit.visitor(&seen).map(|_| ()));
         let known = known.await.unwrap_or_else(|e| Err(e.to_string()));
@@ -176,7 +177,8 @@ async fn known(shared: &Shared, visit: Visit) -> Result<MetricsSettings, (Status
     settings.map_err(|e| (StatusCode::INTERNAL_SERVER_ERROR, e.to_string() + "\n"))
 }
 
-/// The settings are read each time: who was let in need not wait for a restart.
+/// Checks the address allowlist. The settings are reread on every request, so changes need no
+/// restart.
 fn admitted(paths: &Paths, from: IpAddr) -> Result<MetricsSettings, (StatusCode, String)> {
     let broken = |why: String| (StatusCode::INTERNAL_SERVER_ERROR, why + "\n");
     let settings = MetricsSettings::load(paths).map_err(|e| broken(e.to_string()))?;

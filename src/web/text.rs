@@ -1,25 +1,25 @@
-//! Families as text, in the two forms that Prometheus reads.
+//! Writes metric families in the two text formats that Prometheus reads.
 //!
-//! This is our own writer because it keeps three promises that no library makes for us: a line is never there twice, whatever
-//! the cluster is called and configured; lines stand in the same order each time; and a name full of quotes and line ends stays
-//! one label.
+//! This is a custom writer because no library gives these three guarantees: a series never appears
+//! twice, whatever the cluster's names and configuration; the order is stable; and a name
+//! containing quotes or line breaks stays one label.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use crate::counts::{Family, Kind, Spread, Value};
 
-/// A form of the text.
+/// A metrics exposition format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
-    /// Prometheus' own, version 0.0.4: for all who do not ask for the other.
+    /// The Prometheus text format, version 0.0.4; the default.
     Prometheus,
     /// OpenMetrics 1.0.
     OpenMetrics,
 }
 
 impl Form {
-    /// What the header `Accept` asks for.
+    /// Selects the format from an `Accept` header.
     pub(super) fn wanted(accept: &str) -> Self {
         let is_wanted = |part: &str| {
             let mut words = part.split(';').map(str::trim);
@@ -36,7 +36,7 @@ impl Form {
         }
     }
 
-    /// The header `Content-Type` for it.
+    /// Returns the format's `Content-Type`.
     pub(super) fn content_type(self) -> &'static str {
         match self {
             Self::Prometheus => "text/plain; version=0.0.4; charset=utf-8",
@@ -44,7 +44,7 @@ impl Form {
         }
     }
 
-    /// What stands behind all families.
+    /// Returns the trailer that follows all families.
     pub(super) fn end(self) -> &'static str {
         match self {
             Self::Prometheus => "",
@@ -53,7 +53,8 @@ impl Form {
     }
 }
 
-/// Families in their order, each with its lines sorted. [`Form::end`] is for who has the last one.
+/// Writes the families in order, each with its series sorted. The caller appends [`Form::end`]
+/// after the last one.
 pub(super) fn write(families: &[Family], form: Form) -> String {
     let mut out = String::new();
     for family in families {
@@ -74,14 +75,15 @@ fn one(out: &mut String, family: &Family, form: Form) {
         ""
     };
     let name = &family.name;
-    // A counter's own name is without the suffix in one form and with it in the other.
+    // A counter's family name has the suffix in the Prometheus format, but not in OpenMetrics.
     let called = match form {
         Form::Prometheus => format!("{name}{total}"),
         Form::OpenMetrics => name.clone(),
     };
     let help = escaped(&family.help, form == Form::OpenMetrics);
     let _ = writeln!(out, "# HELP {called} {help}\n# TYPE {called} {kind}");
-    // Instances that look alike are one: a line that is there twice costs whoever reads it the whole answer.
+    // Merge samples with equal labels: a duplicate series makes the scraper reject the whole
+    // response.
     let mut lines: BTreeMap<String, &Value> = BTreeMap::new();
     for sample in &family.samples {
         let labels = sample.labels.iter();
@@ -117,7 +119,7 @@ fn buckets(out: &mut String, name: &str, labels: &str, spread: &Spread) {
     for (bound, count) in bounds.chain([f64::INFINITY]).zip(&spread.counts) {
         sum += count;
         let bound = match number(bound) {
-            // Both forms write it as OpenMetrics wants it: else a series would change its name with the form.
+            // Use OpenMetrics notation in both formats, so that a series is the same in either.
             whole if !whole.contains(['.', 'I']) => format!("{whole}.0"),
             text => text,
         };
@@ -141,8 +143,8 @@ fn number(value: f64) -> String {
     value.to_string()
 }
 
-/// One line, whatever is in it. Other control characters than line ends are of no use to anybody who reads a label, and some
-/// readers end at them.
+/// Escapes text to a single line. Other control characters are replaced, since they are useless in
+/// a label and stop some parsers.
 fn escaped(text: &str, quotes: bool) -> String {
     let mut out = String::with_capacity(text.len());
     for letter in text.chars() {
@@ -163,7 +165,7 @@ mod tests {
     use crate::counts::Sample;
 
     #[test]
-    fn openmetrics_is_for_who_asks_for_it() {
+    fn openmetrics_is_used_only_on_request() {
         for (accept, form) in [
             ("", Form::Prometheus),
             ("*/*", Form::Prometheus),
@@ -183,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_there_once_and_a_name_stays_one_label() {
+    fn merges_duplicate_series_and_escapes_labels() {
         let mut family = Family::gauge("g", "With a \\ and\na line.");
         let odd = "a\"b\\c\nd\re<f>{}";
         family.add(&[("rsc", odd)], 0.0);

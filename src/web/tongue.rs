@@ -1,7 +1,8 @@
-//! The languages that the page speaks: which one somebody gets, and tables of texts in all of them.
+//! Localization of the web UI: language selection, and tables of UI strings.
 //!
-//! A text is added to the table of its view, in `page/words/`, once in each language, and is then a method of [`Tongue`]. One that is
-//! missing in a language does not compile; a name that one of them forgets is a warning.
+//! To add a string, put it in its view's table in `page/words/`, once per language; it becomes a
+//! method of [`Tongue`]. A missing translation does not compile, and an unused placeholder is a
+//! warning.
 
 use std::fmt;
 
@@ -13,28 +14,28 @@ use serde::Deserialize;
 
 use super::outside::words::{as_field, own_place};
 
-/// Remembers what somebody chose.
+/// Name of the cookie that stores the chosen language.
 const COOKIE: &str = "systole_language";
-/// Where the links lead that choose.
+/// Path of the language switch.
 pub(super) const PATH: &str = "/language";
 
-/// A language of the page. Its methods are the texts.
+/// A UI language. Its methods return the UI strings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum Tongue {
-    /// English, which also everything speaks that `crm` says.
+    /// English, which is also the language of all `crm` messages.
     #[default]
     En,
     /// German.
     De,
-    /// Chinese, in simplified characters.
+    /// Simplified Chinese.
     Zh,
 }
 
 impl Tongue {
-    /// In the order in which they are offered.
+    /// All languages, in menu order.
     pub(super) const ALL: [Tongue; 3] = [Tongue::De, Tongue::En, Tongue::Zh];
 
-    /// What browsers and screen readers call it.
+    /// Returns the language tag for browsers and screen readers.
     pub(super) fn lang(self) -> &'static str {
         match self {
             Self::En => "en",
@@ -43,7 +44,7 @@ impl Tongue {
         }
     }
 
-    /// What it calls itself.
+    /// Returns the language's name in that language.
     pub(super) fn own_name(self) -> &'static str {
         match self {
             Self::En => "English",
@@ -52,7 +53,7 @@ impl Tongue {
         }
     }
 
-    /// The one that somebody chose, or else the one that their browser asks for.
+    /// Returns the language from the cookie, or else from `Accept-Language`.
     pub(super) fn asked(headers: &HeaderMap) -> Self {
         let all = |name| {
             headers
@@ -69,7 +70,7 @@ impl Tongue {
         })
     }
 
-    /// Links to all of them. They need no script and no login, and lead back to this place.
+    /// Renders the language links. They need no JavaScript or login, and return to `back`.
     pub(super) fn choices(self, back: &str) -> Markup {
         let link = |it: Self| format!("{PATH}?speak={}&back={}", it.lang(), as_field(back));
         html! {
@@ -86,7 +87,8 @@ impl Tongue {
         Self::ALL.into_iter().find(|it| it.lang() == lang)
     }
 
-    /// The best of `de-AT, en;q=0.8, *;q=0.1`: of those that are wanted alike, the first one.
+    /// Picks the best language from a header such as `de-AT, en;q=0.8, *;q=0.1`; the first wins a
+    /// tie.
     fn accepted(wanted: &str) -> Self {
         let mut best = (0.0, Self::default());
         for range in wanted.split(',') {
@@ -94,7 +96,7 @@ impl Tongue {
             let range = parts.next().unwrap_or_default().to_ascii_lowercase();
             let weight = parts.find_map(|it| it.strip_prefix("q=").or(it.strip_prefix("Q=")));
             let weight: f32 = weight.map_or(1.0, |it| it.trim().parse().unwrap_or(0.0));
-            // A dialect is better than another language.
+            // Ignore the region: a regional variant is better than another language.
             let known = match range.split('-').next() {
                 Some("en" | "*") => Self::En,
                 Some("de") => Self::De,
@@ -109,14 +111,14 @@ impl Tongue {
     }
 }
 
-/// What a link says that chooses a language.
+/// Query parameters of a language link.
 #[derive(Debug, Deserialize)]
 pub(super) struct Choice {
     speak: String,
     back: Option<String>,
 }
 
-/// Remembers it, and leads back to where somebody was. It needs no script.
+/// Stores the chosen language in a cookie and redirects back. Needs no JavaScript.
 pub(super) async fn choose(Query(choice): Query<Choice>) -> Response {
     let Some(tongue) = Tongue::called(&choice.speak) else {
         return (
@@ -128,7 +130,7 @@ pub(super) async fn choose(Query(choice): Query<Choice>) -> Response {
     let back = choice.back.as_deref().and_then(own_place);
     let headers = [
         (header::LOCATION, back.unwrap_or("/").to_owned()),
-        // Who comes by a link from a mail is known, too.
+        // `SameSite=Lax`, so that the choice also applies to links from emails.
         (
             header::SET_COOKIE,
             format!(
@@ -140,7 +142,7 @@ pub(super) async fn choose(Query(choice): Query<Choice>) -> Response {
     (StatusCode::SEE_OTHER, headers).into_response()
 }
 
-/// A table of texts. Each becomes a method of [`Tongue`]:
+/// Defines a table of UI strings. Each becomes a method of [`Tongue`]:
 ///
 /// ```text
 /// texts! {
@@ -154,8 +156,9 @@ pub(super) async fn choose(Query(choice): Query<Choice>) -> Response {
 /// }
 /// ```
 ///
-/// What is put in stands in braces, wherever the language wants it. As [`maud::Markup`] it may be markup, too, and what is none is escaped.
-/// Where a language has several forms, it says which of what is put in decides.
+/// Placeholders go in braces, wherever the language needs them. In a string that returns
+/// [`maud::Markup`], arguments may be markup; all others are escaped. A language with several forms
+/// names the argument that selects one.
 macro_rules! texts {
     ($($(#[$note:meta])* $key:ident $(($($put:tt)*))? $(-> $out:ident)? { en $en:tt de $de:tt zh $zh:tt })+) => {
         impl $crate::web::tongue::Tongue {
@@ -175,7 +178,7 @@ macro_rules! texts {
     (@text $key:ident [$($note:tt)*] ($($name:ident: $kind:ty),+ $(,)?) [] $en:tt $de:tt $zh:tt) => {
         $($note)*
         pub(in crate::web) fn $key(self, $($name: $kind),+) -> String {
-            // Each by itself, so that a name that is not used is noticed.
+            // One function per language, so that an unused argument causes a warning.
             fn en($($name: $kind),+) -> String { $crate::web::tongue::texts!(@plain $en) }
             fn de($($name: $kind),+) -> String { $crate::web::tongue::texts!(@plain $de) }
             fn zh($($name: $kind),+) -> String { $crate::web::tongue::texts!(@plain $zh) }
@@ -203,7 +206,7 @@ macro_rules! texts {
         match $by { $($form => format!($text)),+ }
     };
     (@plain $text:literal) => { format!($text) };
-    // What a form has inside would not be escaped: these have nothing.
+    // Values bound by a pattern would not be escaped, so only plain paths are allowed here.
     (@markup $names:tt { $by:ident: $($form:path => $text:literal),+ $(,)? }) => {
         match $by { $($form => $crate::web::tongue::texts!(@put $names $text)),+ }
     };
@@ -218,7 +221,7 @@ macro_rules! texts {
 }
 pub(super) use texts;
 
-/// Something that is put into markup, and escaped unless it is markup itself.
+/// A placeholder value in markup, escaped unless it is markup itself.
 pub(super) struct Put<T>(pub(super) T);
 
 impl<T: Render> fmt::Display for Put<T> {
@@ -232,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_language_is_the_one_that_is_wanted_most() {
+    fn selects_the_most_preferred_language() {
         for (wanted, expected) in [
             ("", Tongue::En),
             ("de", Tongue::De),
@@ -250,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_somebody_chose_counts_and_leads_back() {
+    async fn language_choice_is_stored_and_redirects_back() {
         for tongue in Tongue::ALL {
             let choice = Choice {
                 speak: tongue.lang().to_owned(),

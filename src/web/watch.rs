@@ -1,4 +1,4 @@
-//! Looks whenever the CIB changes, whether somebody scrapes or not: an outage is counted to the moment.
+//! Observes every CIB change, independently of scrapes, so that outages are timed precisely.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,16 +13,17 @@ use crate::cli::analysis::forecast::single_losses;
 use crate::clock::Mono;
 use crate::rpc::{AdminAnswer, AdminRequest, Client};
 
-/// Before a daemon that is gone is looked for again.
+/// Delay before reconnecting to the daemon.
 const AGAIN: Duration = Duration::from_secs(1);
-/// Without a change, since something may have waited for its turn.
+/// Interval for checking without a change, since rate-limited work may be pending.
 const IDLE: Duration = Duration::from_secs(60);
-/// After a look, so many times as long as it took: a large cluster that changes all the time does not keep a processor busy.
+/// Pause after each pass, as a multiple of its duration, so that a large, busy cluster does not
+/// saturate a processor.
 const REST: u32 = 4;
-/// Changes that are looked at together.
+/// Maximum number of changes processed in one pass.
 const MOST: usize = 256;
 
-/// Looks for ever.
+/// Follows changes forever, reconnecting as needed.
 pub(super) async fn keep(metrics: Arc<Mutex<Metrics>>, socket: &Path, pages: &Pages) {
     loop {
         follow(&metrics, socket, pages).await;
@@ -30,7 +31,7 @@ pub(super) async fn keep(metrics: Arc<Mutex<Metrics>>, socket: &Path, pages: &Pa
     }
 }
 
-/// Until the daemon is gone.
+/// Follows changes until the daemon disconnects.
 async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, pages: &Pages) {
     let Ok(mut client) = Client::connect(socket).await else {
         return;
@@ -38,12 +39,12 @@ async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, pages: &Pages) {
     let Ok(notices) = client.subscribe().await else {
         return;
     };
-    // What came before this answer may come once more, and nothing after it is missed.
+    // Changes before this response may be delivered again; none after it are missed.
     if let Ok(AdminAnswer::Status(status)) = client.call(&AdminRequest::Status).await {
         pages.begin(status.index);
     }
     let (arrived, mut arriving) = mpsc::unbounded_channel();
-    // When a change came counts, not when there is time for it.
+    // Timestamp each change on arrival, not when it is processed.
     let reading = tokio::spawn(async move {
         let mut notices = std::pin::pin!(notices);
         while let Some(Ok(notice)) = notices.next().await {

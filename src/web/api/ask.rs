@@ -1,4 +1,5 @@
-//! A question to the interface, and its answer: what was sent, the cluster as this node sees it, and with whose rights.
+//! A REST API request and its response: parameters, body, this node's view of the cluster, and the
+//! caller's permissions.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,30 +20,30 @@ use crate::rpc::{AdminAnswer, AdminRequest, ClusterStatus};
 use crate::web::daemon::Seen;
 use crate::xml::Element;
 
-/// What was sent, and to whom.
+/// An API request with its context.
 pub(super) struct Ask {
-    /// The cluster at one moment, for who only looks: also where this node belongs to no majority.
+    /// Read-only snapshot of the cluster, available even without quorum.
     pub(super) seen: Looking,
-    /// Words of the address, and behind its question mark.
+    /// Path and query parameters.
     pub(super) words: BTreeMap<String, String>,
-    /// What came with it.
+    /// The request body.
     pub(super) body: Vec<u8>,
-    /// The daemon's directory, for what it keeps there.
+    /// The daemon's data directory, for the files that it stores there.
     pub(super) data: PathBuf,
 }
 
 impl Ask {
-    /// A word of the address. The table of routes says which there are.
+    /// Returns a path parameter, as declared in the route table.
     pub(super) fn word(&self, name: &str) -> &str {
         self.words.get(name).map(String::as_str).unwrap_or_default()
     }
 
-    /// One that need not be there.
+    /// Returns a path or query parameter, if present.
     pub(super) fn given(&self, name: &str) -> Option<&str> {
         self.words.get(name).map(String::as_str)
     }
 
-    /// A number that need not be there.
+    /// Parses an optional numeric parameter.
     pub(super) fn number(&self, name: &str) -> Result<Option<u64>, Problem> {
         let read = |text: &str| {
             text.parse().map_err(|_| {
@@ -53,7 +54,7 @@ impl Ask {
         self.given(name).map(read).transpose()
     }
 
-    /// The body; nothing is the same as `{}`.
+    /// Parses the JSON body. An empty body is treated as `{}`.
     pub(super) fn sent<T: DeserializeOwned>(&self) -> Result<T, Problem> {
         let body = match self.body.as_slice() {
             [] => b"{}",
@@ -62,13 +63,14 @@ impl Ask {
         serde_json::from_slice(body).map_err(unreadable)
     }
 
-    /// The cluster itself, with the rights of who asks.
+    /// Returns live access to the cluster, with the caller's permissions.
     pub(super) fn cluster(&mut self) -> &mut dyn Access {
         &mut *self.seen.behind
     }
 }
 
-/// The cluster as it was read for this question, and behind it the daemon, for all else.
+/// Cluster access that serves the CIB and status from this request's snapshot, and forwards
+/// everything else to the daemon.
 pub(super) struct Looking {
     cib: Cib,
     status: ClusterStatus,
@@ -76,7 +78,7 @@ pub(super) struct Looking {
 }
 
 impl Looking {
-    /// What this process saw, and the daemon for somebody.
+    /// Combines this process's snapshot with the caller's connection to the daemon.
     pub(super) fn new(seen: Seen, behind: Box<dyn Access>) -> Self {
         Self {
             cib: seen.cib,
@@ -85,7 +87,7 @@ impl Looking {
         }
     }
 
-    /// Whose view it is.
+    /// Returns the view metadata for the response.
     pub(super) fn view(&self) -> View {
         let status = &self.status;
         let me = status.members.iter().find(|it| it.id == status.me);
@@ -97,7 +99,7 @@ impl Looking {
         }
     }
 
-    /// The configuration that it has.
+    /// Returns the configuration version of the snapshot.
     pub(super) fn version(&self) -> String {
         version_of(&self.cib)
     }
@@ -124,21 +126,21 @@ impl Access for Looking {
     }
 }
 
-/// Whose view of the cluster an answer is: a node that is cut off from the others sees an old one.
+/// The node whose view of the cluster this response shows. A partitioned node's view is stale.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct View {
-    /// The node that answers.
+    /// The responding node.
     pub(super) node: String,
-    /// It belongs to a majority.
+    /// Whether the node has quorum.
     pub(super) quorate: bool,
-    /// The newest entry of the cluster's log that it knows.
+    /// Index of the latest cluster log entry known to the node.
     pub(super) index: u64,
-    /// When it answered.
+    /// Time of the response.
     pub(super) at: Time,
 }
 
-/// A part of what was sent.
+/// Deserializes part of the request body.
 pub(super) fn read<T: DeserializeOwned>(value: Value) -> Result<T, Problem> {
     serde_json::from_value(value).map_err(unreadable)
 }
@@ -149,28 +151,29 @@ fn unreadable(e: serde_json::Error) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "usage", &detail, cure)
 }
 
-/// What is answered.
+/// A response body.
 #[derive(Debug)]
 pub(super) enum Answer {
-    /// An object; its `view` is added.
+    /// A JSON object; `view` is added to it.
     Json(Value),
-    /// Something else, of this type.
+    /// Text with the given content type.
     Text(&'static str, String),
 }
 
 impl Answer {
-    /// An object.
+    /// Serializes a JSON response.
     pub(super) fn of(answer: impl Serialize) -> Result<Self, Problem> {
         serde_json::to_value(answer).map(Self::Json).map_err(unfit)
     }
 }
 
-/// What `crm` says, in the shape that the interface has.
+/// Converts `crm` JSON output to an API type.
 pub(super) fn shaped<T: DeserializeOwned>(value: Value) -> Result<T, Problem> {
     serde_json::from_value(value).map_err(unfit)
 }
 
-/// `crm` and the interface are one program: a test holds one against the other.
+/// Reports a mismatch between `crm` output and an API type. This is a bug: both are in one binary,
+/// and a test compares them.
 fn unfit(e: serde_json::Error) -> Problem {
     tracing::error!("an answer has no shape: {e}");
     let status = StatusCode::INTERNAL_SERVER_ERROR;

@@ -1,10 +1,10 @@
-//! What nodes say of virtual servers and VRRP speakers.
+//! API types for the virtual server and VRRP state that nodes report.
 
 use serde::{Deserialize, Serialize};
 
 use super::words::Time;
 
-/// A virtual server as one node sees it.
+/// A virtual server's state on one node.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct VirtualServer {
@@ -21,7 +21,7 @@ pub(super) struct VirtualServer {
     rival: Option<String>,
 }
 
-/// One of the servers behind it.
+/// A real server behind a virtual server.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct RealServer {
@@ -36,7 +36,7 @@ struct RealServer {
     down_since: Option<Time>,
 }
 
-/// Where a VRRP speaker stands.
+/// State of a VRRP speaker.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Speaker {
@@ -51,7 +51,7 @@ pub(super) struct Speaker {
     dropped: Option<Dropped>,
 }
 
-/// Adverts that are of no use to it.
+/// VRRP advertisements that the speaker discarded.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Dropped {

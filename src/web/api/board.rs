@@ -1,4 +1,5 @@
-//! The status for all who listen: worked out once after each change, and told to each of them as what is different from what they know.
+//! Shared status for event stream subscribers. It is computed once per change and sent to each
+//! subscriber as a diff against the state that it last received.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -18,13 +19,13 @@ use crate::rpc::{AdminRequest, Caller, authorise};
 use crate::web::metrics::Metrics;
 use crate::web::pages::Pages;
 
-/// Changes come in bursts: so long is waited for the rest of one.
+/// Debounce delay, since changes come in bursts.
 const GATHERS: Duration = Duration::from_millis(30);
-/// So many changes of the configuration are known with who made them.
+/// Number of recent configuration changes whose author is available.
 const CHANGES: usize = 20;
-/// Lists of objects, each with an `id`.
+/// Fields that are lists of objects with an `id`.
 const LISTS: [&str; 2] = ["nodes", "resources"];
-/// What is another at each look, and no news.
+/// Volatile fields, which differ on every read and do not count as a change.
 const RESTLESS: [&str; 8] = [
     "time",
     "view",
@@ -36,13 +37,13 @@ const RESTLESS: [&str; 8] = [
     "left_ms",
 ];
 
-/// Everything that is shown, at one moment.
+/// A snapshot of the full status.
 pub(super) struct State {
-    /// All changes up to this place in the log are in it.
+    /// The log index up to which all changes are included.
     pub(super) index: u64,
-    /// As `GET /status` answers it.
+    /// The status as returned by `GET /status`.
     pub(super) whole: Map<String, Value>,
-    /// Changes of the configuration, by their places in the log.
+    /// Configuration changes, by log index.
     pub(super) changes: BTreeMap<u64, Value>,
     number: u64,
     admin_group: String,
@@ -50,14 +51,15 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Whether somebody may still hear of it: rights may be taken from who listens.
+    /// Returns whether the caller may still read this state; a subscriber's permissions can be
+    /// revoked.
     pub(super) fn is_for(&self, caller: &Caller) -> bool {
         let everything = AdminRequest::Log { last: 0 };
         authorise(caller, &self.admin_group, &everything, &self.cib).is_ok()
     }
 }
 
-/// Where it is kept.
+/// Cache of the latest status.
 pub(super) struct Board {
     metrics: Arc<Mutex<Metrics>>,
     pages: Arc<Pages>,
@@ -66,7 +68,7 @@ pub(super) struct Board {
 }
 
 impl Board {
-    /// Nobody has looked yet.
+    /// Creates an empty cache.
     pub(super) fn new(metrics: Arc<Mutex<Metrics>>, pages: Arc<Pages>, socket: PathBuf) -> Self {
         Self {
             metrics,
@@ -76,17 +78,18 @@ impl Board {
         }
     }
 
-    /// The state after this piece of news, or a later one.
+    /// Returns a state that includes the notification with this number.
     ///
     /// # Errors
-    /// Says why the daemon tells nothing.
+    /// Why the daemon did not provide the status.
     pub(super) async fn after(&self, number: u64) -> Result<Arc<State>, String> {
         let mut newest = self.newest.lock().await;
         if let Some(known) = newest.as_ref().filter(|it| it.number >= number) {
             return Ok(Arc::clone(known));
         }
         tokio::time::sleep(GATHERS).await;
-        // What comes between these lines and the answer is in it, and is told once more.
+        // A change between here and the daemon's response is included in the state, and is reported
+        // again later.
         let (number, index) = (self.pages.number(), self.pages.until());
         let seen = self.metrics.lock().await.seen().await?;
         let (socket, group, cib) = (
@@ -122,7 +125,7 @@ impl Board {
     }
 }
 
-/// Who made a change and why; what it was is read with `GET /changes/NUMBER`.
+/// Returns a change's author and comment. Its content is available from `GET /changes/NUMBER`.
 fn change(entry: &Value) -> Value {
     json!({
         "number": entry["number"],
@@ -134,7 +137,8 @@ fn change(entry: &Value) -> Value {
     })
 }
 
-/// All of it, for somebody of whom nobody knows what they know: what they have and is not among these ids is gone.
+/// Returns the full state, for a subscriber whose previous state is unknown. Any object whose id is
+/// not listed has been removed.
 pub(super) fn everything(state: &Map<String, Value>) -> Map<String, Value> {
     let ids = |name: &str| -> Value {
         let all = state.get(name).and_then(Value::as_array).into_iter();
@@ -146,8 +150,9 @@ pub(super) fn everything(state: &Map<String, Value>) -> Map<String, Value> {
     told
 }
 
-/// What is to be told to somebody who knows the old one: fields that are others now; of lists of objects those that are, and the ids of
-/// all where some came or went. None if nothing is that matters.
+/// Returns the diff from `old` to `new`: the changed fields and, for object lists, the changed
+/// objects, plus all ids if any were added or removed. Returns `None` if only volatile fields
+/// differ.
 pub(super) fn difference(
     old: &Map<String, Value>,
     new: &Map<String, Value>,
@@ -182,7 +187,7 @@ pub(super) fn difference(
     Some(told)
 }
 
-/// Without what is another at each look.
+/// Returns the value without its volatile fields.
 fn calm(value: &Value) -> Value {
     match value {
         Value::Array(all) => all.iter().map(calm).collect(),
@@ -197,7 +202,7 @@ fn calm(value: &Value) -> Value {
     }
 }
 
-/// Records of fencing that the older state does not have so.
+/// Returns the fencing records that are new or changed since `old`.
 pub(super) fn fenced<'n>(
     old: &Map<String, Value>,
     new: &'n Map<String, Value>,
@@ -217,7 +222,7 @@ pub(super) fn fenced<'n>(
 mod tests {
     use super::*;
 
-    /// What a program does with an event, as the manual says it.
+    /// Applies an event to a status, as the manual tells clients to.
     fn fold(status: &mut Map<String, Value>, mut event: Map<String, Value>) {
         let order = event.remove("order").unwrap_or_default();
         for (name, value) in event {
@@ -251,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_different_is_told() {
+    fn diff_contains_only_changes() {
         let old = object(json!({
             "time": 1, "quorate": true, "paths": [{"node": 2, "state": "up", "for_ms": 7}],
             "resources": [{"id": "a", "on": 1}, {"id": "b", "on": 1}], "nodes": [{"id": "1"}],

@@ -1,4 +1,4 @@
-//! What may come: losses tried on a copy, and what does no harm yet.
+//! API endpoints for drills (simulated failures) and health checks.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -9,16 +9,16 @@ use super::status::{Move, whole};
 use crate::cli::access::Access as _;
 use crate::cli::cmd::{doctor, drill};
 
-/// What is to be lost; without anything, each node by itself.
+/// The failure to simulate. If empty, the loss of each node is simulated separately.
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Loss {
-    /// This node.
+    /// Simulate the loss of this node.
     node: Option<String>,
-    /// All nodes of this site at once.
+    /// Simulate the loss of all nodes of this site at once.
     site: Option<String>,
-    /// The node attribute that names sites; `site` if not given.
+    /// The node attribute that identifies sites. Defaults to `site`.
     by: Option<String>,
 }
 
@@ -29,7 +29,7 @@ pub(super) struct Drills {
     drills: Vec<Drill>,
 }
 
-/// What comes of a loss.
+/// Outcome of a simulated failure.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Drill {
@@ -42,7 +42,7 @@ struct Drill {
     capacity: Vec<Left>,
 }
 
-/// What becomes of a resource.
+/// Predicted outcome for a resource.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Fate {
@@ -55,13 +55,13 @@ struct Fate {
     expected_ms: Option<u64>,
     all_times_known: Option<bool>,
     worst_ms: Option<u64>,
-    /// Its recovery begins this long after the failure, not counting a fence device's time.
+    /// Delay from the failure to the start of recovery, excluding the fence device's own time.
     wait_ms: Option<u64>,
     /// What ends that wait: `fencing`, `watchdog`, `stop-budget` or `confirmation`.
     wait_for: Option<String>,
 }
 
-/// What a node has left.
+/// Remaining capacity of a node.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Left {
@@ -89,7 +89,7 @@ struct Finding {
     command: String,
 }
 
-/// What `crm resource move` and `ban` asked for.
+/// Constraints created by `crm resource move` and `ban`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Moves {

@@ -1,4 +1,4 @@
-//! What Tab knows at a prompt, for who writes a configuration elsewhere.
+//! The crm shell's tab completion, for external configuration editors.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,24 +7,24 @@ use super::problem::Problem;
 use crate::cli::access::Access as _;
 use crate::cli::complete::{Candidate, Offer, in_text};
 
-/// A text, and where in it somebody writes.
+/// A configuration text and a cursor position in it.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Edited {
-    /// Statements of the crm shell.
+    /// Statements in crm shell syntax.
     text: String,
-    /// The place of the cursor, counted as browsers and editors do: in units of UTF-16. Without it, the end.
+    /// Cursor position in UTF-16 code units, as in browsers and editors. Defaults to the end.
     at: Option<usize>,
 }
 
-/// What may stand there.
+/// Completions at the cursor.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Completions {
-    /// From here to the cursor, the text is to be replaced by a word.
+    /// Start of the text that a completion replaces, up to the cursor.
     from: usize,
-    /// What fits what is written so far.
+    /// The candidates that match the text typed so far.
     words: Vec<Candidate>,
 }
 
@@ -36,7 +36,7 @@ pub(super) fn offer(ask: &mut Ask) -> Result<Answer, Problem> {
     Answer::of(Completions { from, words })
 }
 
-/// Where a place is that is counted in UTF-16; behind the end is the end.
+/// Converts a UTF-16 offset to a byte offset, clamped to the end of the text.
 fn bytes(text: &str, at: usize) -> usize {
     let mut units = 0;
     let mut letters = text.char_indices();
@@ -53,10 +53,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_counted_as_browsers_do() {
+    fn offsets_are_utf16_code_units() {
         let text = "a😀ü b";
         let found: Vec<usize> = (0..=8).map(|at| bytes(text, at)).collect();
-        // In the midst of a letter is behind it.
+        // An offset inside a character rounds up to its end.
         assert_eq!(found, [0, 1, 5, 5, 7, 8, 9, 9, 9]);
     }
 }

@@ -1,4 +1,5 @@
-//! The configuration as it can be sent back: passwords are `******`, and what comes back so stays as it is.
+//! The configuration in a form that can be sent back: passwords appear as `******`, and that value
+//! leaves them unchanged.
 
 use super::ask::{Answer, Ask};
 use super::problem::Problem;
@@ -7,7 +8,7 @@ use crate::cli::show::changes::text_of;
 use crate::language::Secrets;
 use crate::xml::write;
 
-/// In the crm shell's language, or as XML for who says `?as=xml`.
+/// Returns the configuration in crm shell syntax, or as XML with `?as=xml`.
 pub(super) fn get(ask: &mut Ask) -> Result<Answer, Problem> {
     let cib = ask.seen.cib()?;
     let Some(configuration) = cib.configuration() else {

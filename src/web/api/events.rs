@@ -1,11 +1,13 @@
-//! What happens, as it does. Each change has its place in the cluster's log, which is the same on all nodes: who was cut off says up to
-//! where it heard, to this node or to another one, and misses nothing; or it is told that it did.
+//! Server-sent event stream. Each change has a log index, which is the same on all nodes. A client
+//! that reconnects, to this node or another, sends the last index it received and either misses
+//! nothing or is told that it has.
 //!
 //! ```text
-//!   operation, change, ...   what happened, with its place inside
-//!   status  id: 4711         what is different since the last one; all before this place is told
+//!   operation, change, ...   individual events, each containing its index
+//!   status  id: 4711         diff since the last status; all events up to this index were sent
 //! ```
-//! Only the last line of such a part has an id. Whoever loses the connection before it hears the whole part again.
+//! Only the last event of such a batch has an id, so a client that disconnects before it receives
+//! the whole batch again.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -26,22 +28,22 @@ use crate::rpc::Caller;
 use crate::web::happened::Happened;
 use crate::web::pages::Pages;
 
-/// An open page calls itself old when it hears nothing for some seconds.
+/// Heartbeat interval. An open page marks itself stale after a few seconds without events.
 pub(super) const BEAT: Duration = Duration::from_secs(1);
-/// Then whoever listens has to show again who they are.
+/// Maximum duration of a stream, after which the client must authenticate again.
 const LASTS: Duration = Duration::from_secs(300);
 
-/// Why there may be something to tell.
+/// Why the stream woke up.
 enum Woken {
-    /// Something is different.
+    /// The state changed.
     News,
-    /// A second is over.
+    /// A heartbeat is due.
     Beat,
-    /// The process ends, with this word.
+    /// The process is exiting, with this final message.
     End(String),
 }
 
-/// Somebody who listens.
+/// One subscriber of the event stream.
 pub(super) struct Listener {
     board: Arc<Board>,
     pages: Arc<Pages>,
@@ -49,15 +51,15 @@ pub(super) struct Listener {
     farewell: watch::Receiver<Option<String>>,
     beat: Interval,
     caller: Caller,
-    /// Up to here it was told.
+    /// The log index up to which events were sent.
     heard: u64,
-    /// It named a place, and wants all that happened since.
+    /// Whether the client gave an index and wants all events since then.
     resumes: bool,
-    /// What it knows.
+    /// The last state sent to the client.
     known: Option<Arc<State>>,
-    /// The daemon tells nothing, and it knows.
+    /// Whether the client was told that the daemon is unavailable.
     silent: bool,
-    /// The transition of which it heard last.
+    /// The transitions last reported to the client.
     transitions: BTreeSet<i64>,
     waiting: VecDeque<Event>,
     ends: bool,
@@ -65,14 +67,14 @@ pub(super) struct Listener {
 }
 
 impl Listener {
-    /// Goes on behind `heard`, or from now on.
+    /// Creates a subscriber that resumes after `heard`, or starts from now.
     pub(super) fn new(
         (board, pages): (Arc<Board>, Arc<Pages>),
         mut news: watch::Receiver<u64>,
         caller: Caller,
         heard: Option<u64>,
     ) -> Self {
-        // What is now is told at once.
+        // Send the current state immediately.
         news.mark_changed();
         Self {
             heard: heard.unwrap_or_else(|| pages.until()),
@@ -92,7 +94,7 @@ impl Listener {
         }
     }
 
-    /// All that it is told.
+    /// Returns the event stream as an HTTP response.
     pub(super) fn stream(self) -> Response {
         let events = unfold(self, |mut listener| async move {
             let event = listener.next().await?;
@@ -112,7 +114,8 @@ impl Listener {
             match self.woken().await? {
                 Woken::News => self.look().await,
                 Woken::Beat if Instant::now() >= self.until => {
-                    // Browsers wait for 3 to 5 s otherwise, and their pages call themselves old.
+                    // Without this, browsers wait 3 to 5 s to reconnect, and their pages are marked
+                    // stale.
                     let last = self.beaten().retry(BEAT);
                     self.waiting.push_back(last);
                     self.ends = true;
@@ -138,7 +141,7 @@ impl Listener {
         }
     }
 
-    /// How this node itself is: that has no place in the log.
+    /// Returns the heartbeat event, with this node's local state, which is not in the log.
     fn beaten(&self) -> Event {
         let mut told = Map::new();
         if let Some(state) = self.known.as_ref().filter(|_| !self.silent) {
@@ -154,13 +157,13 @@ impl Listener {
         event("node", &told.into())
     }
 
-    /// What came since the last look.
+    /// Queues the events since the last check.
     async fn look(&mut self) {
         let number = *self.news.borrow_and_update();
         let state = match self.board.after(number).await {
             Ok(state) => state,
             Err(why) => {
-                // Once, until it tells something again: then everything may be different.
+                // Report this only once. When the daemon returns, the full state is sent again.
                 if !std::mem::replace(&mut self.silent, true) {
                     let silent = json!({ "silent": why });
                     self.waiting.push_back(event("status", &silent));
@@ -191,7 +194,7 @@ impl Listener {
                     self.waiting.push_back(event("trial", &trial));
                 }
                 let told = difference(&before.whole, &state.whole);
-                // The last line of a part is there in any case.
+                // A batch always ends with a status event.
                 told.or_else(|| {
                     let more = state.whole.get_key_value("more").into_iter();
                     let more = more.map(|(name, value)| (name.clone(), value.clone()));
@@ -207,12 +210,12 @@ impl Listener {
             let last = event(name, &told.into()).id(state.index.to_string());
             self.waiting.push_back(last);
         } else {
-            // Forecasts and other clusters are on pages, and in no status.
+            // Forecasts and other clusters appear in the web UI but not in the status.
             self.waiting.push_back(event("page", &json!({})));
         }
     }
 
-    /// One change of the CIB, by what it was.
+    /// Queues the events for one CIB change.
     fn tell(&mut self, one: &Happened, state: &State) {
         if one.configuration {
             let mut change = json!({

@@ -1,5 +1,5 @@
-//! Word that something changed, and not what: for who may read a part of the configuration, and for pages about other clusters. They
-//! read anew what they may see.
+//! Change notifications without content, for users who may read only part of the configuration and
+//! for pages about other clusters. Clients reload what they are allowed to see.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::time::interval;
 use super::events::BEAT;
 use crate::web::pages::Pages;
 
-/// Goes on until the process ends. Who comes hears at once that there may be something new.
+/// Streams notifications until the process exits. A new client receives one immediately.
 pub(super) fn stream(pages: Arc<Pages>, mut news: watch::Receiver<u64>) -> Response {
     news.mark_changed();
     let farewell = pages.farewell();

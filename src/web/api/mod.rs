@@ -1,7 +1,10 @@
-//! The HTTP interface: what `crm ... --json` says and what `crm` does, for programs, below `/api/v1`.
-//! Enters: requests, with whoever makes them; the cluster as this node's daemon tells it.
-//! Leaves: JSON in shapes that do not change, problems in the words of the prompt, and word of each change.
-//! May touch: the tools' socket, with the rights of who asks; transitions that the daemon keeps in its directory.
+//! The REST API under `/api/v1`: the output of `crm ... --json` and the actions of `crm`, for API
+//! clients.
+//!
+//! Inputs: requests and their callers' identities; cluster state from this node's daemon.
+//! Outputs: JSON with stable schemas, problem details worded as in the CLI, and change events.
+//! Side effects: uses the daemon's client socket with the caller's permissions; reads transitions
+//! from the daemon's directory.
 
 mod ask;
 mod balanced;
@@ -48,18 +51,19 @@ use events::Listener;
 use problem::Problem;
 use routes::{Method, ROUTES, Route, Work};
 
-/// An answer takes no longer; a change that does goes on.
+/// Request timeout. A change that takes longer continues in the background.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// What is sent is no larger, but for a configuration.
+/// Maximum size of a request body, except for a configuration.
 const SENT_BYTES: usize = 64 << 10;
-/// What reads a configuration follows it by recursion. Only touched pages count.
+/// Stack size of request threads, since configuration parsing is recursive. Only touched pages use
+/// memory.
 const STACK_BYTES: usize = 16 << 20;
-/// So many are answered at once; a forecast has all the processors may give.
+/// Concurrency limits per kind of request. A forecast may use all processors.
 const LOOKS: usize = 4;
 const FORECASTS: usize = 1;
 const CHANGES: usize = 8;
 
-/// What all answers are made from.
+/// State shared by all handlers.
 struct Site {
     metrics: Arc<Mutex<Metrics>>,
     pages: Arc<Pages>,
@@ -70,7 +74,7 @@ struct Site {
     changes: Arc<Semaphore>,
 }
 
-/// All addresses of the interface.
+/// Builds the router for all API endpoints.
 pub(super) fn routes(metrics: &Arc<Mutex<Metrics>>, pages: &Arc<Pages>, paths: &Paths) -> Router {
     let site = Arc::new(Site {
         metrics: Arc::clone(metrics),
@@ -124,7 +128,7 @@ async fn nothing() -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "no-such", detail, cure)
 }
 
-/// For load balancers: no body, and nobody has to say who they are.
+/// Health check for load balancers: no body and no authentication.
 async fn health(State(site): State<Arc<Site>>) -> StatusCode {
     let seen = site.metrics.lock().await.seen().await;
     status::health(seen.is_ok_and(|seen| seen.status.quorate))
@@ -150,12 +154,12 @@ fn busy(detail: &str) -> Problem {
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "busy", detail, cure)
 }
 
-/// Word of each change, to who may see what changed.
+/// Serves the event stream to callers who may see the changes.
 async fn listen(State(site): State<Arc<Site>>, visit: Visit, headers: HeaderMap) -> Response {
     if let Err(refusal) = visit.is_local() {
         return refused(refusal).into_response();
     }
-    // Whose rights nobody can tell hears nothing.
+    // Without the daemon, permissions cannot be checked, so reject the request.
     let seen = match site.metrics.lock().await.seen().await {
         Ok(seen) => seen,
         Err(why) => return no_daemon(&why).into_response(),
@@ -165,7 +169,7 @@ async fn listen(State(site): State<Arc<Site>>, visit: Visit, headers: HeaderMap)
         Ok(visitor) => visitor,
         Err(why) => return refused((StatusCode::FORBIDDEN, why)).into_response(),
     };
-    // By the name of what changed somebody would learn that there is something.
+    // The names of changed objects would reveal objects that this caller may not see.
     if visitor.part.is_some() {
         return hints(&site.pages);
     }
@@ -178,7 +182,7 @@ async fn listen(State(site): State<Arc<Site>>, visit: Visit, headers: HeaderMap)
     Listener::new(told, news, visitor.caller, heard).stream()
 }
 
-/// Word that something changed, for who was let in.
+/// Serves content-free change notifications to an authenticated caller.
 pub(super) fn hints(pages: &Arc<Pages>) -> Response {
     match pages.listen() {
         Some(news) => hints::stream(Arc::clone(pages), news),
@@ -186,7 +190,7 @@ pub(super) fn hints(pages: &Arc<Pages>) -> Response {
     }
 }
 
-/// One of the table, or why not.
+/// Handles a route from the route table, or returns a problem.
 async fn answer(
     route: &'static Route,
     State(site): State<Arc<Site>>,
@@ -235,7 +239,7 @@ async fn answered(
             data: paths.data,
         };
         let (view, version) = (ask.seen.view(), format!("\"{}\"", ask.seen.version()));
-        // What was seen is from before this had its turn.
+        // The snapshot was taken before this request got its slot, so read the version again.
         let now = match &expected {
             Some(_) if route.work == Work::Changes => {
                 format!("\"{}\"", version_of(&ask.cluster().cib()?))
@@ -250,7 +254,7 @@ async fn answered(
         }
         let mut response = told(call(&mut ask)?, &view, &version);
         if route.work == Work::Changes {
-            // It is another version by now.
+            // The change has made this version obsolete.
             response.headers_mut().remove(header::ETAG);
         }
         Ok(response)
@@ -258,7 +262,7 @@ async fn answered(
     done(route, site, work).await
 }
 
-/// What was sent, if it is not too much.
+/// Reads the request body, enforcing the size and time limits.
 async fn received(route: &Route, body: Body) -> Result<Vec<u8>, Problem> {
     let most = match route.takes {
         "Wanted" | "Edited" => Limits::CIB.bytes,
@@ -281,7 +285,7 @@ async fn received(route: &Route, body: Body) -> Result<Vec<u8>, Problem> {
     Ok(body.into())
 }
 
-/// Each answer has a thread of its own: a restart may be waited for while others are answered.
+/// Runs a handler on its own thread, so that waiting for a restart does not block other requests.
 async fn done(
     route: &'static Route,
     site: &Site,
@@ -300,7 +304,7 @@ async fn done(
         let (done, waits) = oneshot::channel();
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
         let began = thread.spawn(move || {
-            // Nobody waits any more when it took too long.
+            // After a timeout, the receiver is gone.
             let _ = done.send(work());
             drop(place);
         });
@@ -318,7 +322,7 @@ async fn done(
     }
 }
 
-/// The answer, with whose view it is.
+/// Builds the HTTP response, adding the `view` metadata.
 fn told(answer: Answer, view: &ask::View, version: &str) -> Response {
     let (kind, text) = match answer {
         Answer::Json(mut value) => {
@@ -342,7 +346,7 @@ fn told(answer: Answer, view: &ask::View, version: &str) -> Response {
     response
 }
 
-/// What stands behind the question mark.
+/// Parses a query string.
 fn asked(query: &str) -> impl Iterator<Item = (String, String)> + '_ {
     let pairs = query.split('&').filter(|pair| !pair.is_empty());
     pairs.map(|pair| {
@@ -351,7 +355,7 @@ fn asked(query: &str) -> impl Iterator<Item = (String, String)> + '_ {
     })
 }
 
-/// `%2F` is `/`, and `+` a blank.
+/// Decodes a URL component: `%2F` becomes `/`, and `+` a space.
 fn decoded(text: &str) -> String {
     let (bytes, mut out, mut at) = (text.as_bytes(), Vec::new(), 0);
     while let Some(byte) = bytes.get(at) {

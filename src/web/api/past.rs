@@ -1,4 +1,4 @@
-//! What was: everything that happened, what coordinators decided, and changes of the configuration.
+//! API endpoints for history: events, transitions and configuration changes.
 
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -15,12 +15,12 @@ use crate::cli::saved::{Name, Saved};
 use crate::cli::show::changes::lines_changed;
 use crate::rpc::AdminRequest;
 
-/// So many are answered where nobody says how many.
+/// Default number of entries returned.
 const LAST: u64 = 100;
-/// As many as the cluster remembers of anything.
+/// Maximum number of entries returned; the cluster retains no more.
 const MOST: u64 = 500;
 
-/// Something that happened.
+/// An event in the cluster's history.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Event {
@@ -30,14 +30,14 @@ struct Event {
     about: Vec<String>,
 }
 
-/// `crm history log --json`, the newest last.
+/// `crm history log --json`, oldest first.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct History {
     events: Vec<Event>,
 }
 
-/// What a coordinator decided, and what followed.
+/// A transition computed by a coordinator, and its actions.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Transition {
@@ -47,30 +47,30 @@ pub(super) struct Transition {
     version: String,
     actions: u64,
     summary: Vec<String>,
-    /// The node that decided it.
+    /// The node that computed the transition.
     coordinator: Option<String>,
 }
 
-/// A node whose transitions are not among them.
+/// A node whose transitions are missing from the list.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Missing {
-    /// Its name.
+    /// The node's name.
     node: Option<String>,
-    /// Why it tells nothing.
+    /// Why its transitions are unavailable.
     why: String,
 }
 
-/// `crm history --json`, the newest last.
+/// `crm history --json`, oldest first.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Transitions {
     transitions: Vec<Transition>,
-    /// Nodes that could not be asked, or do not know the question yet.
+    /// Nodes that were unreachable or do not support the request yet.
     missing: Vec<Missing>,
 }
 
-/// A change of the configuration.
+/// A configuration change.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Changed {
@@ -88,7 +88,7 @@ pub(super) struct Changed {
     configuration: Option<String>,
 }
 
-/// What happened to an object.
+/// An affected object, and how it changed.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Concerned {
@@ -96,7 +96,7 @@ struct Concerned {
     how: String,
 }
 
-/// `crm cib log --json`, the newest last.
+/// `crm cib log --json`, oldest first.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Changes {
@@ -109,7 +109,7 @@ pub(super) struct Changes {
 pub(super) struct Difference {
     from: u64,
     to: u64,
-    /// Lines in the crm shell's language, with `+` and `-`.
+    /// Changed lines in crm shell syntax, prefixed with `+` or `-`.
     diff: String,
 }
 
@@ -152,7 +152,7 @@ pub(super) fn one(ask: &mut Ask) -> Result<Answer, Problem> {
     Answer::of(shaped::<Transition>(line)?)
 }
 
-/// The input that is meant, from the node that keeps it.
+/// Fetches the requested scheduler input from the node that stores it.
 fn kept(ask: &mut Ask) -> Result<Saved, Problem> {
     let (node, number) = (ask.word("node").to_owned(), ask.word("number"));
     let name = Name::parse(number).ok_or_else(|| {
@@ -183,7 +183,7 @@ pub(super) fn changes(ask: &mut Ask) -> Result<Answer, Problem> {
     Answer::of(Changes { changes })
 }
 
-/// `7`, or `5..7` for what differs between the two.
+/// Returns one change (`7`), or the diff between two (`5..7`).
 pub(super) fn change(ask: &mut Ask) -> Result<Answer, Problem> {
     let word = ask.word("number").to_owned();
     let number = |text: &str| {

@@ -1,4 +1,5 @@
-//! Changes: what they would lead to, and how they are made. Nothing is kept between the two, so any node can be asked for either.
+//! API endpoints that preview and commit changes. No state is kept between the two steps, so any
+//! node can serve either.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -19,16 +20,17 @@ use crate::cli::change::{
 };
 use crate::cli::failure::Failure;
 
-/// The configuration as somebody wants it.
+/// The desired configuration.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Wanted {
-    /// Statements of the crm shell, or XML.
+    /// Statements in crm shell syntax, or XML.
     text: String,
-    /// Which of them; without it, the first letter tells.
+    /// Syntax of the text. If omitted, it is detected from the first character.
     language: Option<Written>,
-    /// `replace`: what the text does not name is deleted, nodes excepted; `update`: it stays.
+    /// `replace` deletes all objects that the text does not name, except nodes; `update` keeps
+    /// them.
     #[serde(default)]
     how: Becomes,
 }
@@ -50,64 +52,66 @@ enum Becomes {
     Update,
 }
 
-/// How a change is made.
+/// Options for committing a change.
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Under {
-    /// Only say what it would lead to.
+    /// Return the plan without applying the change.
     #[serde(default)]
     dry_run: bool,
-    /// `version` and `digest` of the plan that was looked at. If something else would follow by now, nothing is changed.
+    /// `version` and `digest` of the plan that was reviewed. If the plan has changed since, nothing
+    /// is applied.
     shown: Option<Mark>,
-    /// Why, for the history.
+    /// Comment for the configuration history.
     comment: Option<String>,
-    /// It is taken back after so many seconds unless it is confirmed; 0 is never.
+    /// Roll the change back after this many seconds unless it is confirmed; 0 disables this.
     confirm_within_s: Option<u64>,
 }
 
-/// Its fields.
+/// Field names of the commit options.
 const TERMS: [&str; 4] = ["dry_run", "shown", "comment", "confirm_within_s"];
 
-/// What is to be done to a resource or a node.
+/// Parameters of an action on a resource or a node.
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Deed {
-    /// For `cleanup` and `refresh`: on this node alone.
+    /// For `cleanup` and `refresh`: act only on this node.
     node: Option<String>,
-    /// For `maintenance` of a resource: false ends it.
+    /// For `maintenance` of a resource: false ends maintenance.
     on: Option<bool>,
-    /// For `standby`: only until the node is started anew.
+    /// For `standby`: only until the node restarts.
     #[serde(default)]
     until_reboot: bool,
 }
 
-/// Where a resource is to be.
+/// A request to move or ban a resource.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Place {
-    /// Which resource.
+    /// The resource's id.
     resource: String,
-    /// Where; without it, away from where it is.
+    /// The target node. If omitted, the resource is moved off its current node.
     node: Option<String>,
-    /// Off that node, not to it.
+    /// Ban the resource from the node instead of moving it there.
     #[serde(default)]
     ban: bool,
-    /// For how long: `30m`, `2h`, `forever`. Without it, as long as the cluster's option `move-lifetime` says.
+    /// Lifetime of the constraint: `30m`, `2h` or `forever`. Defaults to the cluster option
+    /// `move-lifetime`.
     r#for: Option<String>,
 }
 
-/// What a change would lead to.
+/// The predicted effects of a change.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Planned {
     #[serde(flatten)]
     plan: Plan,
-    /// Neither the configuration nor anything that runs is touched.
+    /// True if the change affects neither the configuration nor any running resource.
     nothing: bool,
-    /// So long the service that suffers most is expected to be away; none if it does not come back.
+    /// Longest expected downtime of any service; null if a service would remain stopped.
     away_ms: Option<u64>,
 }
 
@@ -123,32 +127,32 @@ impl From<Plan> for Planned {
     }
 }
 
-/// What came of a change.
+/// The result of a change.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Done {
-    /// The line for a shell that does the same.
+    /// The equivalent shell command.
     command: String,
     /// Whether anything was changed.
     changed: bool,
-    /// What is to be said about it.
+    /// Notes about the change.
     notes: Vec<String>,
 }
 
-/// The change that waits to be confirmed.
+/// The change awaiting confirmation.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct OnTrial {
-    /// None, if there is none.
+    /// Null if no change is awaiting confirmation.
     trial: Option<Trial>,
 }
 
-/// What is said about the end of a trial.
+/// Parameters for confirming or rolling back an unconfirmed change.
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Word {
-    /// For the history.
+    /// Comment for the configuration history.
     #[serde(default)]
     comment: String,
 }
@@ -169,8 +173,8 @@ impl Wanted {
     }
 }
 
-/// What is wanted, and how it is to be made: both in one object. A word that nobody knows is refused, for it may have been meant to
-/// hold something back.
+/// Splits the request body into the change and its commit options. Unknown fields are rejected,
+/// since they may have been meant to restrict the change.
 fn sent<T: DeserializeOwned>(ask: &Ask) -> Result<(T, Under), Problem> {
     let mut wanted: Map<String, Value> = ask.sent()?;
     let terms = TERMS.iter().filter_map(|name| wanted.remove_entry(*name));
@@ -179,14 +183,14 @@ fn sent<T: DeserializeOwned>(ask: &Ask) -> Result<(T, Under), Problem> {
     Ok((wanted, terms))
 }
 
-/// What it would lead to. One at a time is worked out: it takes all that a processor gives.
+/// Computes the plan for a change. Plans are CPU-bound, so only one is computed at a time.
 fn planned(access: &mut dyn Access, change: &Change) -> Result<Answer, Problem> {
     static ONE: Mutex<()> = Mutex::new(());
     let _one = ONE.lock().unwrap_or_else(PoisonError::into_inner);
     Answer::of(Planned::from(plan(access, change)?))
 }
 
-/// Make it, or say what it would lead to.
+/// Commits the change, or returns its plan for a dry run.
 fn done(ask: &mut Ask, change: &Change, terms: Under) -> Result<Answer, Problem> {
     if terms.dry_run {
         return planned(&mut ask.seen, change);
@@ -206,7 +210,7 @@ fn done(ask: &mut Ask, change: &Change, terms: Under) -> Result<Answer, Problem>
 
 pub(super) fn foresee(ask: &mut Ask) -> Result<Answer, Problem> {
     let (wanted, _): (Wanted, _) = sent(ask)?;
-    // To look at it is no change, and goes on where this node belongs to no majority.
+    // A preview changes nothing, so it works without quorum.
     planned(&mut ask.seen, &wanted.change())
 }
 
@@ -224,7 +228,7 @@ pub(super) fn roll_back(ask: &mut Ask) -> Result<Answer, Problem> {
     let mut terms: Under = ask.sent()?;
     let usual = || format!("rolled back to change {number}");
     terms.comment.get_or_insert_with(usual);
-    // That there is no such change is said before anything else.
+    // Report a nonexistent change before any other error.
     entry(&mut ask.seen, number)?;
     done(ask, &Change::Rollback { number }, terms)
 }
@@ -254,7 +258,7 @@ fn end(ask: &mut Ask, keep: bool) -> Result<Answer, Problem> {
 }
 
 impl Deed {
-    /// A word that belongs to another action may have been meant to hold something back.
+    /// Rejects parameters of other actions, since they may have been meant to restrict this one.
     fn fits(&self, action: &str, of_resource: bool) -> Result<(), Problem> {
         let for_one_node = matches!(action, "cleanup" | "refresh");
         let for_maintenance = of_resource && action == "maintenance";
@@ -341,7 +345,7 @@ pub(super) fn place(ask: &mut Ask) -> Result<Answer, Problem> {
     done(ask, &Change::Resource { id, deed }, terms)
 }
 
-/// What a constraint asks for is over; with it go others that say the same of that resource and node.
+/// Clears a move or ban constraint, and any equivalent ones for the same resource and node.
 pub(super) fn clear(ask: &mut Ask) -> Result<Answer, Problem> {
     let terms: Under = ask.sent()?;
     let wanted = ask.word("id").to_owned();

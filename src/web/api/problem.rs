@@ -1,4 +1,4 @@
-//! Why something was not done, as RFC 9457 has it. The words are those of the prompt.
+//! Error responses in RFC 9457 format, with the same wording as the CLI.
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -8,41 +8,41 @@ use crate::cli::change::{Plan, Refusal};
 use crate::cli::failure::Failure;
 use crate::terms::CrmExit;
 
-/// After so many seconds it is worth trying again.
+/// Value of the `Retry-After` header, in seconds.
 const AGAIN_S: u16 = 2;
 
-/// A refusal, or a failure.
+/// A rejected or failed request.
 #[derive(Debug)]
 pub(super) struct Problem(Box<Told>);
 
-/// What is told of it.
+/// Problem details of a failed request.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(as = Problem))]
 pub(super) struct Told {
-    /// `urn:systole:problem:` and a word.
+    /// `urn:systole:problem:` followed by the problem type.
     r#type: String,
-    /// What kind of problem it is.
+    /// Summary of the problem type.
     title: &'static str,
-    /// The status of the answer.
+    /// The HTTP status code.
     status: u16,
-    /// What is wrong, as `crm` says it.
+    /// The error message, as printed by `crm`.
     detail: String,
-    /// What `crm` ends with.
+    /// The exit status that `crm` would return.
     exit: i32,
-    /// The resource or node that was named in the address.
+    /// The resource or node named in the URL.
     #[serde(skip_serializing_if = "Option::is_none")]
     object: Option<String>,
-    /// What to do about it.
+    /// Suggested next steps.
     cure: Vec<String>,
-    /// Where in the text it is.
+    /// Position of the error in the submitted text.
     #[serde(skip_serializing_if = "Option::is_none")]
     r#where: Option<Where>,
-    /// What would be done now, if that is not what was shown.
+    /// The current plan, if it differs from the one that was reviewed.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<Box<Plan>>,
 }
 
-/// A place in a text that was sent. Both are counted from 1, in characters.
+/// A position in the submitted text. Line and column start at 1 and count characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Where {
@@ -52,7 +52,7 @@ struct Where {
 }
 
 impl Problem {
-    /// One that no command has.
+    /// Creates a problem that does not originate from a command.
     pub(super) fn new(status: StatusCode, word: &'static str, detail: &str, cure: &str) -> Self {
         let exit = match status {
             StatusCode::FORBIDDEN => CrmExit::INSUFFICIENT_PRIV,
@@ -73,7 +73,7 @@ impl Problem {
         }))
     }
 
-    /// The same with the object that was named in the address.
+    /// Adds the object named in the URL.
     pub(super) fn about(mut self, object: Option<String>) -> Self {
         self.0.object = object;
         self
@@ -88,7 +88,7 @@ fn lines(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Status, word and title for what `crm` ends with.
+/// Maps a `crm` exit status to an HTTP status, problem type and title.
 fn kind(exit: CrmExit) -> (StatusCode, &'static str, &'static str) {
     match exit {
         CrmExit::USAGE => (StatusCode::BAD_REQUEST, "usage", "It was not asked rightly"),
@@ -195,9 +195,9 @@ impl IntoResponse for Problem {
 mod tests {
     use super::*;
 
-    /// The table of what tools end with, and what HTTP says.
+    /// Checks the mapping from exit statuses to HTTP statuses.
     #[test]
-    fn each_exit_code_has_its_status() {
+    fn maps_exit_codes_to_http_statuses() {
         for (exit, status) in [
             (64, 400),
             (65, 422),
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_word_has_its_place() {
+    fn reports_the_position_of_a_syntax_error() {
         let text = "primitive a x\nöö wrong y";
         let at = text.find("wrong").expect("there");
         let failure = Failure {

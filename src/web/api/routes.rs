@@ -1,10 +1,11 @@
-//! What can be asked, in one table: the addresses, the page that lists them, and the description for programs come from it.
+//! The API route table, from which the router, the index page and the OpenAPI document are
+//! generated.
 
 use super::ask::{Answer, Ask};
 use super::problem::Problem;
 use super::{checks, completions, configuration, past, plans, status};
 
-/// How something is asked.
+/// An HTTP method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Method {
     Get,
@@ -22,29 +23,29 @@ impl Method {
     }
 }
 
-/// What it costs, and whether it changes anything.
+/// The cost class of a request, and whether it modifies the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Work {
-    /// What is known is said.
+    /// Reads existing state.
     Looks,
-    /// The cluster's decisions are played on a copy.
+    /// Runs the policy engine on a copy of the CIB.
     Foresees,
-    /// The cluster is another one afterwards.
+    /// Modifies the cluster.
     Changes,
 }
 
-/// One thing that can be asked.
+/// One API endpoint.
 pub(super) struct Route {
     pub(super) method: Method,
-    /// Below `/api/v1`.
+    /// Path relative to `/api/v1`.
     pub(super) path: &'static str,
-    /// What it is for.
+    /// Summary of the endpoint.
     pub(super) what: &'static str,
-    /// The line for a shell that does the same.
+    /// The equivalent shell command.
     pub(super) like: &'static str,
-    /// Something to send, as an example.
+    /// Example request body.
     pub(super) example: &'static str,
-    /// Names of what is sent and of what is answered.
+    /// Schema names of the request and the response.
     pub(super) takes: &'static str,
     pub(super) gives: &'static str,
     pub(super) work: Work,
@@ -98,7 +99,7 @@ const fn foresees(route: Route) -> Route {
     }
 }
 
-/// All of it.
+/// All API endpoints.
 pub(super) const ROUTES: &[Route] = &[
     get(
         "/status",

@@ -1,4 +1,4 @@
-//! How the cluster is: as a whole, its nodes, its resources.
+//! API endpoints for the status of the cluster, its nodes and its resources.
 
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,7 @@ pub(super) struct Node {
     protection: Option<Protection>,
 }
 
-/// What makes sure that a lost node runs nothing any more.
+/// The mechanism that ensures a lost node runs no resources.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Protection {
@@ -62,7 +62,7 @@ struct Protection {
     proof: Option<Proof>,
 }
 
-/// A resource: with members, or with an agent.
+/// A resource: either a collective with members, or a primitive with an agent.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Resource {
@@ -92,16 +92,16 @@ enum Is {
         nodes: Vec<String>,
         pending: Option<String>,
         orphaned: bool,
-        /// Of a virtual server only.
+        /// Present only for a virtual server.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         virtual_server: Option<Vec<VirtualServer>>,
-        /// Of a VRRP speaker only.
+        /// Present only for a VRRP speaker.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         vrrp: Option<Vec<Speaker>>,
     },
 }
 
-/// What an agent did not do.
+/// A failed resource operation.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Failed {
@@ -114,7 +114,7 @@ struct Failed {
     status: Value,
 }
 
-/// What somebody should look at.
+/// A problem that needs an operator's attention.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Trouble {
@@ -123,7 +123,7 @@ struct Trouble {
     look: String,
 }
 
-/// A way from this node to another one.
+/// A network path from this node to a peer.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Path {
@@ -137,7 +137,7 @@ struct Path {
     error: Option<String>,
 }
 
-/// Somebody wants a resource on a node, or off it.
+/// A move or ban constraint.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Move {
@@ -174,7 +174,7 @@ pub(super) struct Cluster {
     more: More,
 }
 
-/// A machine that belongs to the cluster.
+/// A member of the cluster.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Member {
@@ -185,7 +185,7 @@ struct Member {
     key: String,
 }
 
-/// By which the others know a member.
+/// A member's certificate.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Certificate {
@@ -203,18 +203,18 @@ pub(super) struct Nodes {
     nodes: Vec<Node>,
 }
 
-/// All resources; members are in what they belong to.
+/// All resources; members are nested in their parent.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Resources {
     resources: Vec<Resource>,
 }
 
-/// Why something is as it is, in sentences and with what they follow from.
+/// Explanations of a resource's state, as sentences with their causes.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Explanations {
-    /// One for each instance.
+    /// One explanation per instance.
     #[cfg_attr(test, schema(value_type = Vec<Object>))]
     explanations: Value,
 }
@@ -223,7 +223,7 @@ pub(super) fn whole(ask: &mut Ask) -> Result<Status, Problem> {
     of(&mut ask.seen)
 }
 
-/// The status as it is seen there.
+/// Returns the status of this snapshot.
 pub(super) fn of(seen: &mut Looking) -> Result<Status, Problem> {
     shaped(status::value(seen)?)
 }
@@ -270,7 +270,7 @@ pub(super) fn resource(ask: &mut Ask) -> Result<Answer, Problem> {
     Answer::of(found.ok_or_else(|| no_resource(cib.root(), &id))?)
 }
 
-/// What is cloned has no place of its own: who names it gets the clone, with all instances.
+/// Finds a resource by id. The id of a cloned resource returns the clone with all its instances.
 fn named(all: Vec<Resource>, id: &str) -> Option<Resource> {
     let instance = format!("{id}:");
     let is_meant = |one: &Resource| match &one.is {
@@ -297,7 +297,7 @@ pub(super) fn explain_resource(ask: &mut Ask) -> Result<Answer, Problem> {
     Answer::of(Explanations { explanations })
 }
 
-/// For load balancers: who is cut off from the others should get no requests.
+/// Health status for load balancers: a node without quorum should receive no requests.
 pub(super) fn health(quorate: bool) -> StatusCode {
     match quorate {
         true => StatusCode::OK,

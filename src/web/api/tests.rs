@@ -1,4 +1,4 @@
-//! The description for programs is made from the types, and holds for what is answered.
+//! Generates the OpenAPI document from the API types, and checks it.
 
 use serde_json::{Map, Value, json};
 use utoipa::{PartialSchema, ToSchema};
@@ -9,7 +9,7 @@ use super::routes::{Method, ROUTES, Route, Work};
 use super::{checks, completions, index, past, plans, status};
 use crate::cli::change::Plan;
 
-/// Where it is kept.
+/// Path of the checked-in OpenAPI document.
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/web/api/openapi.json");
 
 fn add<T: ToSchema>(all: &mut Map<String, Value>) {
@@ -17,7 +17,8 @@ fn add<T: ToSchema>(all: &mut Map<String, Value>) {
     T::schemas(&mut found);
     for (name, schema) in found {
         let mut schema = serde_json::to_value(schema).expect("a schema is JSON");
-        // Beside what one type has, there is what another one has, such as the view.
+        // Schemas are combined with others, such as the view, so they must allow further
+        // properties.
         if let Some(schema) = schema.as_object_mut() {
             schema.remove("additionalProperties");
         }
@@ -61,12 +62,12 @@ fn reference(name: &str) -> Value {
     json!({ "$ref": format!("#/components/schemas/{name}") })
 }
 
-/// What is answered: each object has its view beside what it says.
+/// Returns a route's response schema. Every JSON object also has a `view`.
 fn content(route: &Route) -> Value {
     let schema = match route.gives {
         kind if kind.contains('/') => return json!({ kind: { "schema": { "type": "string" } } }),
         "" => json!({ "type": "object" }),
-        // What it would lead to, for who only wants to know that.
+        // A dry run returns the plan instead.
         "Done" if route.takes != "Word" => {
             json!({ "oneOf": [reference("Done"), reference("Planned")] })
         }
@@ -124,7 +125,7 @@ fn described() -> Value {
 }
 
 #[test]
-fn the_description_is_that_of_the_types() {
+fn openapi_document_matches_the_types() {
     let text = format!("{:#}\n", described());
     if text != index::OPENAPI {
         std::fs::write(FILE, text).expect("the checkout can be written");
@@ -135,7 +136,7 @@ fn the_description_is_that_of_the_types() {
 }
 
 #[test]
-fn every_name_leads_somewhere() {
+fn every_schema_reference_resolves() {
     let all = described();
     let mut open = vec![&all];
     while let Some(value) = open.pop() {
@@ -152,7 +153,7 @@ fn every_name_leads_somewhere() {
 }
 
 #[test]
-fn what_looks_is_asked_by_get_and_what_changes_is_not() {
+fn only_non_get_routes_take_a_body_or_modify_the_cluster() {
     for route in ROUTES {
         let changes = route.work == Work::Changes;
         assert!(!changes || route.method != Method::Get, "{}", route.path);
@@ -169,7 +170,7 @@ fn what_looks_is_asked_by_get_and_what_changes_is_not() {
 }
 
 #[test]
-fn words_behind_the_question_mark_are_read() {
+fn parses_query_strings() {
     let read: Vec<_> = super::asked("about=a%2Fb,c+d&x&last=%zz").collect();
     let text = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
     let expected = [("about", "a/b,c d"), ("x", ""), ("last", "%zz")];

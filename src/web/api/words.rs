@@ -1,5 +1,5 @@
-//! Words that mean the same in all answers, mended where `crm` says them otherwise: times are RFC 3339 in UTC, states are one
-//! lower-case word with their details beside it.
+//! Value formats shared by all responses, normalized where `crm` output differs: times are RFC 3339
+//! in UTC, and states are one lower-case word with their details in sibling fields.
 
 use std::fmt;
 
@@ -7,13 +7,13 @@ use serde::de::{Deserialize, Deserializer, Error, Visitor};
 use serde::{Deserialize as FromJson, Serialize};
 use serde_json::{Map, Value};
 
-/// A moment, such as `2026-12-24T12:29:03Z`.
+/// A timestamp, such as `2026-12-24T12:29:03Z`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(value_type = String, format = DateTime))]
 pub(super) struct Time(String);
 
 impl Time {
-    /// Of milliseconds since 1970.
+    /// Converts from Unix time in milliseconds.
     pub(super) fn of_ms(ms: i64) -> Self {
         Self(
             jiff::Timestamp::from_millisecond(ms)
@@ -22,10 +22,10 @@ impl Time {
         )
     }
 
-    /// What a client wrote, as seconds since 1970.
+    /// Parses a client's timestamp into Unix time in seconds.
     ///
     /// # Errors
-    /// Shows the form that it must have.
+    /// Shows the expected format.
     pub(super) fn seconds(text: &str) -> Result<i64, String> {
         let read: Result<jiff::Timestamp, _> = text.parse();
         let wrong = |_| format!("{text:?} is no time: write it as 2026-12-24T12:29:03Z");
@@ -33,7 +33,7 @@ impl Time {
     }
 }
 
-/// `crm` has seconds since 1970, or `2026-12-24 12:29:03Z`.
+/// Accepts both `crm` formats: Unix seconds, or `2026-12-24 12:29:03Z`.
 impl<'de> Deserialize<'de> for Time {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         struct Either;
@@ -64,7 +64,8 @@ impl<'de> Deserialize<'de> for Time {
     }
 }
 
-/// What the daemon adds to its status: its fields may become more. States of peers and of fencing are words.
+/// Additional daemon status; more fields may be added. Peer and fencing states are lower-case
+/// strings.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(value_type = Object))]
 pub(super) struct More(Value);
@@ -91,7 +92,7 @@ fn each(list: &mut Value, mut work: impl FnMut(&mut Map<String, Value>)) {
     }
 }
 
-/// Where `crm` has the exact time as `at`, beside an older form, it is `time` here.
+/// Replaces the legacy `time` field of `crm` output with the exact time from `at`.
 pub(super) fn exact(value: &mut Value) {
     match value {
         Value::Array(all) => all.iter_mut().for_each(exact),
@@ -107,9 +108,10 @@ pub(super) fn exact(value: &mut Value) {
     }
 }
 
-/// `"Done"` becomes `"done"`; of `{"Alive": {"incarnation": 7}}`, what is inside stands beside `"alive"`.
+/// Normalizes an enum field: `"Done"` becomes `"done"`, and `{"Alive": {"incarnation": 7}}` becomes
+/// `"alive"` with its details as sibling fields.
 fn word(object: &mut Map<String, Value>, name: &str) {
-    // `crm` has the word alone in another field, since the older form has to stay there.
+    // `crm` has the plain word in an extra field, because it must keep the legacy form.
     object.remove(&format!("{name}_word"));
     let word = match object.remove(name) {
         Some(Value::String(word)) => word,
@@ -143,7 +145,7 @@ fn time(object: &mut Map<String, Value>, from: &str, to: &str) {
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Proof {
     level: Level,
-    /// The node that saw to it.
+    /// The node that performed the fencing.
     by: Option<String>,
 }
 
@@ -151,11 +153,11 @@ pub(super) struct Proof {
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
 enum Level {
-    /// Its power was cut.
+    /// The node was powered off.
     Fenced,
-    /// Its watchdog reset it.
+    /// The node was reset by its watchdog.
     Watchdog,
-    /// It stops by itself when its lease runs out, and that is over.
+    /// The node's run lease expired, and the time for it to stop its resources has passed.
     Lease,
 }
 
@@ -171,7 +173,7 @@ impl<'de> Deserialize<'de> for Proof {
     }
 }
 
-/// A change that is taken back at the end of its time, unless somebody confirms it.
+/// A change that is rolled back at its deadline unless it is confirmed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, FromJson)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Trial {
@@ -191,7 +193,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn times_and_states_are_said_in_one_way() {
+    fn normalizes_times_and_states() {
         let time = |value: Value| serde_json::from_value::<Time>(value).map(|it| it.0);
         assert_eq!(time(json!(0)).expect("a time"), "1970-01-01T00:00:00Z");
         let text = time(json!("2026-12-24 12:29:03Z")).expect("a time");
@@ -214,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_has_a_level_and_perhaps_somebody() {
+    fn proof_has_a_level_and_an_optional_node() {
         let said = |word: &str| {
             let proof: Proof = serde_json::from_value(json!(word)).expect("a word");
             serde_json::to_value(proof).expect("it serialises")

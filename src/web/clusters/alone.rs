@@ -1,4 +1,5 @@
-//! A machine outside of any cluster that looks at several: one page, for who administrates this machine.
+//! Standalone multi-cluster overview on a host that belongs to no cluster: one page, for the host's
+//! administrators.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -21,14 +22,14 @@ struct Site {
     pages: Arc<Pages>,
 }
 
-/// Listens and answers until the process is ended.
+/// Serves requests until the process is terminated.
 ///
 /// # Errors
-/// Names the address that can't be listened on, or what is wrong with the settings.
+/// Names the address that cannot be bound, or the error in the settings.
 pub(in crate::web) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), String> {
     let settings = move || WebSettings::alone(&paths).map_err(|e| e.to_string());
     settings()?;
-    // Nobody else is let in, so nobody else is listened to.
+    // Only local users are admitted, so listen on loopback by default.
     let here = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);
     let listener = bind(Some(listen.unwrap_or(here))).await?;
     let at = listener.local_addr().map_err(|e| e.to_string())?;
@@ -44,7 +45,7 @@ pub(in crate::web) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Res
         .route("/api/v1/events", get(listen_to))
         .with_state(site)
         .merge(page::assets_alone());
-    // Without systemd there is nobody to notify.
+    // Notification fails harmlessly without systemd.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
     let service = routes.into_make_service_with_connect_info::<Ends>();
     axum::serve(listener, service)
@@ -52,7 +53,7 @@ pub(in crate::web) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Res
         .map_err(|e| e.to_string())
 }
 
-/// Whoever administrates this machine could read the tokens, too.
+/// Rejects everyone but this host's administrators, who could read the tokens anyway.
 async fn refused(visit: &Visit) -> Option<Response> {
     if let Err(refusal) = visit.is_local() {
         return Some(refusal.into_response());

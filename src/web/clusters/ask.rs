@@ -1,4 +1,4 @@
-//! One question to another cluster: its page is asked as any program asks it, over TLS and with a token.
+//! Queries another cluster's web server as an ordinary API client, over TLS and with a token.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,25 +18,25 @@ use tokio_rustls::TlsConnector;
 use super::Told;
 use crate::rpc::{ClusterAt, WEB_PORT};
 
-/// An address that says nothing for so long is left for the next one.
+/// Timeout for one address, after which the next is tried.
 const PATIENCE: Duration = Duration::from_secs(4);
-/// The answer is a few sentences.
+/// Maximum response size; a response is only a few sentences.
 const BYTES: usize = 64 << 10;
-/// Where Debian and Red Hat keep the authorities that the system trusts, for pages with a company's own certificate.
+/// System CA bundles on Debian and Red Hat, for servers that use an organization's own certificate.
 const TRUSTED: [&str; 2] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
 ];
-/// Every token begins so.
+/// Prefix of every token.
 const TOKEN: &str = "systole-web";
 
-/// The page at an address from the settings, as a browser has it.
+/// Returns the web UI URL for an address from the settings.
 pub(super) fn url(address: &str) -> String {
     let (host, port) = parts(address);
     format!("https://{host}:{port}")
 }
 
-/// Host, in brackets where it has some, and port.
+/// Splits an address into host (with any brackets) and port.
 fn parts(address: &str) -> (&str, u16) {
     let address = address.strip_prefix("https://").unwrap_or(address);
     let address = address.trim_end_matches('/');
@@ -50,10 +50,11 @@ fn parts(address: &str) -> (&str, u16) {
     }
 }
 
-/// What it says, and on which page. One machine may be cut off from the others: then the next one is heard, too.
+/// Returns the cluster's summary and the URL that provided it. If a node has no quorum, the next
+/// address is tried too.
 ///
 /// # Errors
-/// Says why nobody answers.
+/// Why no address responded.
 pub(super) async fn ask(at: &ClusterAt) -> Result<(String, Told), String> {
     let file = at.token_file.display();
     let text = tokio::fs::read_to_string(&at.token_file).await;
@@ -75,7 +76,8 @@ pub(super) async fn ask(at: &ClusterAt) -> Result<(String, Told), String> {
     cut_off.ok_or(why)
 }
 
-/// The authorities in the same file; those of the system if it has none.
+/// Builds a TLS configuration that trusts the CAs in the token file, or the system CAs if it has
+/// none.
 fn trusts(text: &str) -> Result<ClientConfig, String> {
     let read = |text: &str| -> Vec<CertificateDer<'static>> {
         let all = CertificateDer::pem_slice_iter(text.as_bytes());
@@ -129,7 +131,7 @@ async fn one(address: &str, token: &str, trusts: &Arc<ClientConfig>) -> Result<T
     tokio::pin!(talk, connection);
     tokio::select! {
         told = &mut talk => told,
-        // Its end may come before the answer is read to its own.
+        // The connection may close before the response has been fully read.
         _ = &mut connection => talk.await,
     }
 }
@@ -161,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_may_have_a_port() {
+    fn parses_addresses_with_optional_port() {
         for (written, url_of) in [
             ("bank1", "https://bank1:7630"),
             (
@@ -177,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_told_in_its_own_words() {
+    fn error_includes_the_remote_message() {
         let told = r#"{"cluster":"bank","state":"ok","quorate":true,"answer":{"en":"All 2 services run."}}"#;
         let told = read(StatusCode::OK, told).expect("it is whole");
         assert_eq!(told.answer["en"], "All 2 services run.");

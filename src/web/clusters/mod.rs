@@ -1,7 +1,11 @@
-//! Other clusters, for who has several: what each answers in one sentence, and since when one says nothing.
-//! Enters: `clusters` below `[web]` in this machine's settings; the answers of their pages.
-//! Leaves: the newest answer of each, for a page of this machine. Their tokens stay here.
-//! May touch: their pages over TLS, with tokens that only read; the files that hold these.
+//! Overview of other clusters: each one's status in a sentence, or since when it has been
+//! unreachable.
+//!
+//! Inputs: `clusters` under `[web]` in this host's settings; responses from the clusters' web
+//! servers.
+//! Outputs: the latest response of each, for the local web UI. Their tokens never leave this
+//! process.
+//! Side effects: TLS requests with read-only tokens; reads the token files.
 
 pub(super) mod alone;
 mod ask;
@@ -17,33 +21,33 @@ use super::pages::Pages;
 use crate::clock::wall_s;
 use crate::rpc::{ClusterAt, WebSettings};
 
-/// Between two questions to each.
-// A token that is no longer good must not use up what the other gate hears of wrong ones: one in 6 s.
+/// Polling interval for each cluster.
+// A revoked token must stay within the remote rate limit for failed authentication: one in 6 s.
 const ROUND: Duration = Duration::from_secs(7);
 
-/// What a cluster says of itself.
+/// A cluster's summary of its own status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Told {
-    /// Its name.
+    /// The cluster's name.
     pub(super) cluster: String,
-    /// How it fares: `bad`, `warn`, `unsure`, `ok` or `meant`.
+    /// Overall state: `bad`, `warn`, `unsure`, `ok` or `meant`.
     pub(super) state: String,
-    /// It has a majority there: without one, another machine may know more.
+    /// Whether the responding node has quorum. If not, another node may be more up to date.
     pub(super) quorate: bool,
-    /// The answer of its overview, in each language of the page.
+    /// The headline of the cluster's overview page, in each UI language.
     pub(super) answer: BTreeMap<String, String>,
 }
 
-/// One of them.
+/// One monitored cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Cluster {
-    /// As it is called here.
+    /// The cluster's name in the local settings.
     pub(super) name: String,
-    /// Its own page, where one logs in as oneself.
+    /// URL of the cluster's own web UI, where users log in separately.
     pub(super) link: String,
-    /// What it said, and when.
+    /// The time and content of the last response.
     pub(super) heard: Option<(i64, Told)>,
-    /// Since when it says nothing, and why.
+    /// Since when the cluster has been unreachable, and why.
     pub(super) silent: Option<(i64, String)>,
 }
 
@@ -58,7 +62,7 @@ impl Cluster {
         }
     }
 
-    /// The same after another question.
+    /// Updates the state with the result of a poll.
     fn after(mut self, answer: Result<(String, Told), String>, now_s: i64) -> Self {
         match answer {
             Ok((link, told)) => {
@@ -74,7 +78,7 @@ impl Cluster {
         self
     }
 
-    /// What somebody who looks at it would see change.
+    /// Returns the displayed fields, for change detection.
     fn shown(&self) -> (Option<&Told>, Option<&(i64, String)>) {
         (
             self.heard.as_ref().map(|heard| &heard.1),
@@ -83,12 +87,12 @@ impl Cluster {
     }
 }
 
-/// All of them.
+/// All monitored clusters.
 #[derive(Default)]
 pub(super) struct Clusters(Mutex<Vec<Cluster>>);
 
 impl Clusters {
-    /// As they were last heard.
+    /// Returns the last known state of each cluster.
     pub(super) fn all(&self) -> Vec<Cluster> {
         self.0
             .lock()
@@ -96,7 +100,7 @@ impl Clusters {
             .clone()
     }
 
-    /// Asks them for ever. The settings are read each time, so that none of it waits for a restart.
+    /// Polls the clusters forever. The settings are reread each round, so changes need no restart.
     pub(super) async fn keep(
         self: Arc<Self>,
         pages: Arc<Pages>,
@@ -129,7 +133,7 @@ impl Clusters {
         }
     }
 
-    /// Asks all at once; whether any of them is another now.
+    /// Polls all clusters concurrently. Returns whether any displayed state changed.
     async fn ask(&self, wanted: &[ClusterAt]) -> bool {
         let before = self.all();
         let known = |at: &ClusterAt| before.iter().find(|it| it.name == at.name).cloned();
@@ -152,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_falls_silent_is_silent_since_the_last_answer() {
+    fn unreachable_since_is_the_time_of_the_last_response() {
         let at = ClusterAt {
             name: "bank".into(),
             addresses: vec!["bank1".into()],

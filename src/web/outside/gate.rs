@@ -1,5 +1,6 @@
-//! The gate, for who comes from other machines: each request has to mean this machine by one of its names, may not come too often or be
-//! too large, and shows a ticket. Whose that is, the daemon says each time; what they may do, it decides when it is asked for them.
+//! Admission check for remote requests. Each must use one of this host's names, stay within the
+//! rate and size limits, and present an access token. The daemon verifies the token on every
+//! request, and authorizes each operation when it is requested.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -29,55 +30,56 @@ use crate::web::serve::Ends;
 use crate::web::tongue::Tongue;
 use crate::web::{networks, tongue};
 
-/// The daemon asks other members about a note that it does not know.
+/// Timeout for daemon requests. The daemon asks other members about a login code that it does not
+/// know.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
-/// A forecast may take half a minute.
+/// Response timeout; a forecast may take 30 seconds.
 const ANSWER: Duration = Duration::from_secs(35);
-/// What somebody sends has arrived by then.
+/// Timeout for receiving a request body.
 const ARRIVAL: Duration = Duration::from_secs(30);
 
-/// Requests of one address.
+/// Rate limit for requests, per address.
 const REQUESTS: Rate = Rate {
     burst: 60,
     each_ms: 50,
 };
-/// Wrong codes and tickets of one address.
+/// Rate limit for invalid login codes and tokens, per address.
 const WRONG: Rate = Rate {
     burst: 10,
     each_ms: 6_000,
 };
-/// Open pages of one user that are told of changes.
+/// Maximum number of open event streams per user.
 const EVENTS: usize = 8;
-/// How large a request may be.
+/// Maximum size of a request body.
 const BYTES: usize = 64 << 10;
-/// The same where a configuration is sent.
+/// Maximum size of a request body that contains a configuration.
 const CONFIGURATION_BYTES: usize = 16 << 20;
 
-/// Why somebody is not let in.
+/// Why a client was not admitted.
 #[derive(Debug)]
 pub(super) enum Refusal {
-    /// What they showed is not good.
+    /// The credentials are invalid.
     Denied(String),
-    /// Nobody knows: the daemon does not answer, or can't.
+    /// The credentials could not be checked, because the daemon is unavailable or failed.
     Trouble(String),
 }
 
-/// What all requests from other machines share.
+/// State shared by all remote requests.
 pub(super) struct Gate {
     paths: Paths,
     socket: PathBuf,
     routes: Router,
-    /// For which the certificate is good.
+    /// The host names for which the certificate is valid.
     names: Mutex<Vec<String>>,
     asked: Mutex<Rates>,
     wrong: Mutex<Rates>,
     streams: Streams,
 }
 
-/// Streams of events that are open, by who listens.
+/// Number of open event streams, by user.
 type Streams = Arc<Mutex<BTreeMap<String, usize>>>;
 
-/// One of them.
+/// Guard that counts one open event stream.
 struct Listener {
     streams: Streams,
     user: String,
@@ -110,7 +112,7 @@ impl Drop for Listener {
 }
 
 impl Gate {
-    /// Before these routes.
+    /// Creates the admission check in front of these routes.
     pub(super) fn new(paths: &Paths, routes: Router) -> Self {
         Self {
             paths: paths.clone(),
@@ -123,12 +125,12 @@ impl Gate {
         }
     }
 
-    /// The machine is called this from now on.
+    /// Sets the accepted host names.
     pub(super) fn is_called(&self, names: Vec<String>) {
         *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
 
-    /// Answers a request, whatever comes of it.
+    /// Handles a request, and adds security headers to every response.
     pub(super) async fn answer(&self, ends: Ends, request: Request) -> Response {
         let answer = self.pass(ends, request).await;
         let mut answer = answer.unwrap_or_else(|refusal| refusal);
@@ -139,7 +141,7 @@ impl Gate {
             (header::REFERRER_POLICY, "no-referrer"),
             (header::CACHE_CONTROL, "no-store"),
         ] {
-            // The page has some of its own.
+            // Keep any value that the web UI has set itself.
             headers
                 .entry(name)
                 .or_insert(HeaderValue::from_static(value));
@@ -159,7 +161,8 @@ impl Gate {
             _ => {}
         }
         let path = head.uri.path();
-        // What everybody has, and whether the node is well, which load balancers ask.
+        // Public paths: static assets, the language switch, and the health check for load
+        // balancers.
         let is_for_all =
             path.starts_with("/assets/") || [tongue::PATH, "/api/v1/health"].contains(&path);
         let (way, next) = match is_for_all {
@@ -185,7 +188,7 @@ impl Gate {
         let mut answer = answer.into_response();
         if let Some(listener) = listener {
             answer = answer.map(|body| {
-                // It is one of the open ones as long as somebody reads.
+                // The stream counts as open for as long as its body exists.
                 let held = move |part| {
                     let _ = &listener;
                     part
@@ -200,7 +203,8 @@ impl Gate {
         Ok(answer)
     }
 
-    /// Whether anybody from this address is heard now. The settings are read each time, as those of metrics are.
+    /// Applies the rate limit and the address allowlist. As for metrics, the settings are reread on
+    /// every request.
     fn may_knock(&self, who: IpAddr) -> Result<(), Stop> {
         let asked = &self.asked;
         let mut asked = asked.lock().unwrap_or_else(PoisonError::into_inner);
@@ -229,7 +233,7 @@ impl Gate {
         }
     }
 
-    /// A page elsewhere whose name suddenly leads here would ask for that name.
+    /// Checks the requested host name, which prevents DNS rebinding.
     fn is_meant_for_us(&self, head: &Parts) -> Result<(), Stop> {
         let authority = authority(head);
         let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
@@ -245,7 +249,7 @@ impl Gate {
         Err(Stop::new(StatusCode::MISDIRECTED_REQUEST, why))
     }
 
-    /// Whose request it is; and a ticket that the browser is to show from now on.
+    /// Authenticates the request. Also returns a renewed token for the browser, if one was issued.
     async fn known(&self, who: IpAddr, head: &Parts) -> Result<(Way, Option<Hidden>), Response> {
         let Some((ticket, by_browser)) = shown(&head.headers) else {
             return Err(turned_away(head, "nobody is logged in"));
@@ -258,7 +262,8 @@ impl Gate {
         let guest = match self.guest(asked).await {
             Ok(guest) => guest,
             Err(Refusal::Denied(why)) => {
-                // A browser shows an old ticket until it gets another.
+                // A browser keeps sending an expired cookie until it gets a new one, so do not
+                // count it.
                 if !by_browser {
                     self.was_wrong(who);
                 }
@@ -282,7 +287,7 @@ impl Gate {
         Ok((Way::Shown(Arc::new(shown)), guest.ticket))
     }
 
-    /// Whether this address has not guessed too often.
+    /// Checks that this address has not exceeded the limit for failed logins.
     pub(super) fn may_try(&self, who: IpAddr) -> Result<(), Stop> {
         let wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
         match wrong.has(who, Mono::now()) {
@@ -294,13 +299,13 @@ impl Gate {
         }
     }
 
-    /// This address has guessed.
+    /// Counts a failed login from this address.
     pub(super) fn was_wrong(&self, who: IpAddr) {
         let mut wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
         wrong.take(who, Mono::now());
     }
 
-    /// What the daemon says about somebody.
+    /// Asks the daemon to authenticate a web client.
     pub(super) async fn guest(&self, ask: GuestAsk) -> Result<Guest, Refusal> {
         match self.ask(ask, PATIENCE).await? {
             GuestTold::Guest(guest) => Ok(guest),
@@ -310,7 +315,7 @@ impl Gate {
         }
     }
 
-    /// Asks the daemon. Who no longer waits takes the question back, and what was begun for it ends.
+    /// Sends a request to the daemon. A timeout cancels the request and any work started for it.
     pub(super) async fn ask(
         &self,
         ask: GuestAsk,
@@ -336,26 +341,27 @@ impl Gate {
     }
 }
 
-/// What somebody shows, and whether their browser does so by itself. A program's token counts first.
+/// Returns the presented token, and whether it came from a cookie. A bearer token takes precedence.
 pub(super) fn shown(headers: &HeaderMap) -> Option<(Hidden, bool)> {
     if let Some(token) = words::bearer(text(headers, "authorization")) {
         return Some((Hidden(token.to_owned()), false));
     }
-    // HTTP/2 may send each cookie by itself.
+    // HTTP/2 may send each cookie in its own header.
     let cookies = headers.get_all(header::COOKIE).iter();
     let mut cookies =
         cookies.filter_map(|header| words::cookie(header.to_str().ok()?, login::COOKIE));
     cookies.next().map(|it| (Hidden(it.to_owned()), true))
 }
 
-/// Whether a person did something, and not a page that renews itself: a forgotten one must not keep a session alive.
+/// Returns whether the request is user activity rather than an automatic refresh. A forgotten page
+/// must not keep a session alive.
 fn is_somebody(head: &Parts) -> bool {
-    // A plan is asked for by who writes.
+    // Plan previews are not GET requests, and count as activity because the user is typing.
     let by_itself = head.method == Method::GET && !text(&head.headers, "x-part").is_empty();
     !by_itself && !head.uri.path().starts_with("/api/v1/events")
 }
 
-/// The host that is asked for. HTTP/2 has it in the address.
+/// Returns the requested host. HTTP/2 carries it in the URI.
 pub(super) fn authority(head: &Parts) -> &str {
     let authority = head.uri.authority().map(|it| it.as_str());
     authority.unwrap_or_else(|| text(&head.headers, "host"))
@@ -366,7 +372,7 @@ pub(super) fn text<'h>(headers: &'h HeaderMap, name: &str) -> &'h str {
     value.unwrap_or_default()
 }
 
-/// What somebody sends is read as a whole before it is looked at.
+/// Reads the whole request body, within the size and time limits, before it is processed.
 async fn bounded(head: Parts, body: Body) -> Result<Request, Response> {
     if matches!(head.method, Method::GET | Method::HEAD) {
         return Ok(Request::from_parts(head, body));
@@ -395,12 +401,13 @@ async fn bounded(head: Parts, body: Body) -> Result<Request, Response> {
     }
 }
 
-/// Who is not logged in: people get to the login page, programs are told what to show.
+/// Responds to an unauthenticated request: browsers are sent to the login page, and API clients are
+/// told how to authenticate.
 fn turned_away(head: &Parts, why: &str) -> Response {
     let wants_page = text(&head.headers, "accept").contains("text/html");
     if wants_page && head.method == Method::GET {
         let to = head.uri.path_and_query().map_or("/", |it| it.as_str());
-        // Who follows a link on another machine's page, or in a mail, shows no ticket yet, though they may have one.
+        // A link from another site or from an email carries no cookie, even if the browser has one.
         if text(&head.headers, "sec-fetch-site") == "cross-site" && shown(&head.headers).is_none() {
             return login::again(Tongue::asked(&head.headers), to);
         }
@@ -423,17 +430,17 @@ fn turned_away(head: &Parts, why: &str) -> Response {
     (StatusCode::UNAUTHORIZED, headers, format!("{problem}\n")).into_response()
 }
 
-/// A refusal in a sentence.
+/// Returns a plain-text rejection.
 pub(super) fn refused(status: StatusCode, why: &str) -> Response {
     (status, format!("{why}\n")).into_response()
 }
 
-/// A refusal that is decided before anything is waited for.
+/// A rejection that is decided without waiting for anything.
 #[derive(Debug)]
 pub(super) struct Stop {
     status: StatusCode,
     why: String,
-    /// After so many seconds it is worth another try.
+    /// Value of the `Retry-After` header, in seconds.
     after_s: Option<u32>,
 }
 

@@ -1,5 +1,5 @@
-//! The login page: a code that was printed on one of the machines becomes a cookie. It needs no script, and tells strangers nothing of the
-//! cluster.
+//! The login page, which exchanges a one-time code printed on a cluster node for a session cookie.
+//! It needs no JavaScript and reveals nothing about the cluster to unauthenticated clients.
 
 use std::net::IpAddr;
 
@@ -14,26 +14,28 @@ use super::words;
 use crate::rpc::{GuestAsk, Hidden, Scope};
 use crate::web::tongue::Tongue;
 
-/// Browsers send a cookie of such a name to the very host that set it, and over TLS alone.
+/// Name of the session cookie. With this prefix, browsers send it only to the host that set it, and
+/// only over TLS.
 pub(super) const COOKIE: &str = "__Host-systole";
-/// As long as a session at most. The ticket inside ends sooner.
+/// Cookie lifetime: the maximum length of a session. The token inside expires sooner.
 const LASTS_S: u32 = 12 * 3600;
-/// A program's token may be shown by a screen on the wall. Browsers keep nothing for longer than this.
+/// Cookie lifetime for an API token, such as on a wall display. This is the maximum that browsers
+/// allow.
 const TOKEN_LASTS_S: u32 = 400 * 86_400;
-/// A code is shorter, and a token longer.
+/// Length that separates login codes (shorter) from tokens (longer).
 const CODE_LETTERS: usize = 64;
 
-/// Nothing is loaded from elsewhere, nothing is sent there, and no other page has this one inside it.
+/// Content security policy: no external resources, no external requests and no framing.
 pub(super) const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                                  form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 const STYLE: &str = include_str!("../assets/style.css");
 const ICONS: &str = include_str!("../assets/icons.svg");
 
-/// What a form or a link brings.
+/// Maximum size of a login form.
 const BYTES: usize = 4096;
 
-/// What the browser keeps.
+/// Returns the session cookie for a token.
 pub(super) fn cookie(ticket: &Hidden) -> HeaderValue {
     set(&ticket.0, LASTS_S)
 }
@@ -41,17 +43,17 @@ pub(super) fn cookie(ticket: &Hidden) -> HeaderValue {
 fn set(value: &str, lasts_s: u32) -> HeaderValue {
     let cookie =
         format!("{COOKIE}={value}; Path=/; Max-Age={lasts_s}; Secure; HttpOnly; SameSite=Strict");
-    // Tickets are of letters, digits, dots and dashes.
+    // Tokens contain only letters, digits, dots and dashes.
     HeaderValue::try_from(cookie).unwrap_or_else(|_| HeaderValue::from_static(""))
 }
 
-/// Shows the form, or takes a code from it or from a link.
+/// Shows the login form, or accepts a code from the form or from a link.
 pub(super) async fn login(gate: &Gate, who: IpAddr, head: Parts, body: Body) -> Response {
     let say = Tongue::asked(&head.headers);
     let query = head.uri.query().unwrap_or_default().to_owned();
     let sent = match head.method {
         Method::GET => query,
-        // Programs that look whether a link is good must not use it up.
+        // Link checkers must not consume the code.
         Method::HEAD => String::new(),
         Method::POST if !is_own(&head) => {
             return refused(
@@ -79,7 +81,8 @@ pub(super) async fn login(gate: &Gate, who: IpAddr, head: Parts, body: Body) -> 
     if let Err(stop) = gate.may_try(who) {
         return stop.into();
     }
-    // What stands in an address is kept in histories and logs: that is no place for what is good for longer than once.
+    // Accept tokens only by POST: URLs end up in histories and logs, so they may carry only
+    // one-time codes.
     if code.trim().len() > CODE_LETTERS && head.method == Method::POST {
         return with_token(say, gate, who, code.trim(), to).await;
     }
@@ -103,7 +106,7 @@ pub(super) async fn login(gate: &Gate, who: IpAddr, head: Parts, body: Body) -> 
     }
 }
 
-/// A token in place of a code: the browser shows it from now on.
+/// Logs in with an API token instead of a code, by storing it as the cookie.
 async fn with_token(say: Tongue, gate: &Gate, who: IpAddr, token: &str, to: &str) -> Response {
     let ticket = Hidden(token.to_owned());
     let asked = GuestAsk::Whose {
@@ -126,7 +129,8 @@ async fn with_token(say: Tongue, gate: &Gate, who: IpAddr, token: &str, to: &str
     }
 }
 
-/// The browser asks once more, from a page of ours: then it shows its ticket, if it has one.
+/// Makes the browser repeat the request from our own origin, so that it sends its cookie, if it has
+/// one.
 pub(super) fn again(say: Tongue, to: &str) -> Response {
     let to = words::own_place(to).unwrap_or("/");
     let body = html! { p { a href=(to) { (say.go_on()) } } };
@@ -134,7 +138,7 @@ pub(super) fn again(say: Tongue, to: &str) -> Response {
     page(say, StatusCode::OK, say.go_on(), to, [&head, &body])
 }
 
-/// Ends the session here and on all members.
+/// Ends the session on this node and on all members.
 pub(super) async fn logout(gate: &Gate, head: &Parts) -> Response {
     let say = Tongue::asked(&head.headers);
     if head.method == Method::POST && !is_own(head) {
@@ -159,7 +163,7 @@ pub(super) async fn logout(gate: &Gate, head: &Parts) -> Response {
     answer
 }
 
-/// Whether a form was sent by this page itself.
+/// Returns whether a form was submitted from the same origin.
 fn is_own(head: &Parts) -> bool {
     match text(&head.headers, "sec-fetch-site") {
         "" => {
@@ -170,7 +174,7 @@ fn is_own(head: &Parts) -> bool {
     }
 }
 
-/// The style of the page, under a name that needs no login.
+/// Serves the stylesheet at a path that needs no login.
 pub(super) fn style() -> Response {
     let kept = [
         (header::CONTENT_TYPE, "text/css; charset=utf-8"),
@@ -179,8 +183,8 @@ pub(super) fn style() -> Response {
     (kept, STYLE).into_response()
 }
 
-/// The browser goes on by itself. An answer that sends it there at once would count as part of the way from where the link was, a mail
-/// perhaps, and the cookie would not be shown.
+/// Returns a page that redirects by meta refresh. An HTTP redirect would count as part of the
+/// cross-site navigation, for example from an email, and the browser would not send the cookie.
 fn welcome(say: Tongue, cookie: HeaderValue, to: &str) -> Response {
     let body = html! {
         section.answer.ok #answer {
@@ -238,7 +242,7 @@ fn leaving(say: Tongue) -> Markup {
     }
 }
 
-/// What the daemon says, in English; commands stand between backticks.
+/// Renders an English message from the daemon, with commands in backticks shown as code.
 fn crm(text: &str) -> Markup {
     html! {
         span lang="en" {
@@ -253,7 +257,7 @@ fn whole(say: Tongue, status: StatusCode, title: &str, back: &str, body: &Markup
     page(say, status, title, back, [&html! {}, body])
 }
 
-/// Who chooses another language comes back to `back`.
+/// Renders a login page. A language change returns to `back`.
 fn page(
     say: Tongue,
     status: StatusCode,

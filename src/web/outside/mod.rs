@@ -1,8 +1,9 @@
-//! Who comes from other machines: over TLS, through a gate, with a ticket that the daemon knows. Behind the gate is the same page as for
-//! this machine.
-//! Enters: connections from other machines; what the daemon says about their tickets.
-//! Leaves: the page's answers, cookies, and refusals that name what would help.
-//! May touch: its port, the tools' socket, this machine's settings.
+//! Remote access: TLS, an admission check, and access tokens that the daemon verifies. Admitted
+//! clients get the same web UI as local users.
+//!
+//! Inputs: connections from other hosts; the daemon's verification of their tokens.
+//! Outputs: web UI responses, cookies, and rejections that state the remedy.
+//! Side effects: listens on its port, uses the daemon's client socket, reads this host's settings.
 
 mod gate;
 mod login;

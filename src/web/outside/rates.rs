@@ -1,32 +1,32 @@
-//! How often somebody may ask. Each address has a bucket that fills with time; who empties it waits. Many addresses of IPv6 belong to one
-//! who has a network of them, so the network counts.
+//! Token-bucket rate limiter, keyed by IPv4 address or IPv6 /64 prefix, since one client can own a
+//! whole IPv6 network.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
 use crate::clock::Mono;
 
-/// So many addresses are remembered. Whoever finds no place shares one with all others who find none.
+/// Maximum number of tracked addresses. All further addresses share one bucket.
 const PLACES: usize = 4096;
 
-/// How much somebody may do.
+/// A rate limit.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rate {
-    /// So much at once.
+    /// Bucket size.
     pub(super) burst: u32,
-    /// After so long, once more.
+    /// Time to refill one token.
     pub(super) each_ms: u64,
 }
 
-/// Who did how much lately.
+/// The buckets of all recent clients.
 pub(super) struct Rates {
     rate: Rate,
-    /// When everybody's bucket is full again.
+    /// When each bucket will be full again.
     full_at: BTreeMap<IpAddr, Mono>,
 }
 
 impl Rates {
-    /// Nobody did anything yet.
+    /// Creates a limiter with all buckets full.
     pub(super) fn new(rate: Rate) -> Self {
         Self {
             rate,
@@ -34,7 +34,7 @@ impl Rates {
         }
     }
 
-    /// Whether there is something left for this address.
+    /// Returns whether this address has a token left.
     pub(super) fn has(&self, who: IpAddr, now: Mono) -> bool {
         let empty_ms = self.rate.each_ms * u64::from(self.rate.burst);
         let place = self.place(who);
@@ -42,7 +42,7 @@ impl Rates {
         full_at.since(now) + self.rate.each_ms <= empty_ms
     }
 
-    /// Takes one, if there is one.
+    /// Takes a token if one is available.
     pub(super) fn take(&mut self, who: IpAddr, now: Mono) -> bool {
         if self.full_at.len() >= PLACES {
             self.full_at.retain(|_, full_at| full_at.since(now) > 0);
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_too_often_waits_and_nobody_else() {
+    fn limits_each_client_separately() {
         let rate = Rate {
             burst: 3,
             each_ms: 50,
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_has_a_bound() {
+    fn number_of_buckets_is_bounded() {
         let rate = Rate {
             burst: 1,
             each_ms: 1000,

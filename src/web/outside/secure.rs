@@ -1,5 +1,5 @@
-//! The port for other machines: TLS 1.3 with a certificate that the daemon makes and renews, and HTTP of either version behind it. What
-//! each connection may take is bounded before anybody is known.
+//! The listener for remote clients: HTTP/1.1 and HTTP/2 over TLS 1.3, with a certificate that the
+//! daemon issues and renews. Each connection's resources are limited before authentication.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -24,27 +24,28 @@ use crate::process::cannot_listen;
 use crate::rpc::{GuestAsk, GuestTold, Paths, Site, WEB_PORT, WebSettings, names_in};
 use crate::web::serve::Ends;
 
-/// So many connections are open at once.
+/// Maximum number of open connections.
 const CONNECTIONS: usize = 256;
-/// So many more are told that there are too many.
+/// Number of further connections that are accepted only to report the limit.
 const TOLD: usize = 16;
-/// A handshake, and the head of a request, take no longer.
+/// Timeout for the TLS handshake and for request headers.
 const HEAD: Duration = Duration::from_secs(10);
-/// A head has no more bytes.
+/// Maximum size of request headers.
 const HEAD_BYTES: u32 = 32 << 10;
-/// Questions that a browser has under way.
+/// Maximum number of concurrent HTTP/2 streams per connection.
 const STREAMS: u32 = 64;
-/// Between two looks at whether there is another certificate. Members that begin at the same moment make an authority each, and soon
-/// agree on one.
+/// Interval for checking for a new certificate. Members that start simultaneously each create a CA,
+/// and soon agree on one.
 const RENEWAL: Duration = Duration::from_secs(10);
-/// The first certificate may need an authority, and who makes one waits for members that are away.
+/// Timeout for the first certificate. It may require creating a CA, which waits for unreachable
+/// members.
 const MAKING: Duration = Duration::from_secs(20);
-/// Nobody is let in while it is asked whether there is another one.
+/// Timeout for a renewal check, during which no connections are accepted.
 const LOOKING: Duration = Duration::from_secs(2);
-/// The daemon may start later than this.
+/// Retry interval while the daemon is not yet running.
 const AGAIN: Duration = Duration::from_secs(3);
 
-/// Serves these routes to other machines, if the settings say that there are any.
+/// Serves these routes to remote clients, if the settings enable remote access.
 pub(in crate::web) async fn keep(paths: Paths, routes: Router) {
     let settings = match WebSettings::load(&paths) {
         Ok(settings) if settings.is_open() => settings,
@@ -70,7 +71,7 @@ pub(in crate::web) async fn keep(paths: Paths, routes: Router) {
             accepted = listener.accept() => match accepted {
                 Ok((stream, peer)) => Some((stream, peer)),
                 Err(e) => {
-                    // The system has no more files, as a rule.
+                    // This usually means that file descriptors are exhausted.
                     tracing::warn!("a connection to the page was not taken: {e}");
                     sleep(Duration::from_millis(100)).await;
                     None
@@ -105,7 +106,7 @@ pub(in crate::web) async fn keep(paths: Paths, routes: Router) {
     }
 }
 
-/// All addresses, if none is named; those of IPv4 alone where the machine has no others.
+/// Binds the configured address, or else all addresses; only IPv4 if the host has no IPv6.
 async fn bind(settings: &WebSettings) -> Result<(TcpListener, SocketAddr), String> {
     let listen = settings.address().map_err(|e| e.to_string())?;
     let all = |ip| SocketAddr::new(ip, WEB_PORT);
@@ -122,7 +123,8 @@ async fn bind(settings: &WebSettings) -> Result<(TcpListener, SocketAddr), Strin
     Ok((listener, at))
 }
 
-/// The daemon may be of an earlier release, or not be there yet. Said once for each reason.
+/// Waits for the first certificate; the daemon may be an older release or not yet running. Logs
+/// each distinct error once.
 async fn first(gate: &Gate) -> (Site, Arc<ServerConfig>) {
     let mut said = String::new();
     loop {
@@ -139,7 +141,7 @@ async fn first(gate: &Gate) -> (Site, Arc<ServerConfig>) {
     }
 }
 
-/// What the daemon wants the page to prove itself with; none if that is known.
+/// Fetches the server certificate from the daemon. Returns `None` if it is unchanged.
 async fn certified(
     gate: &Gate,
     known: Option<&Site>,
@@ -158,7 +160,7 @@ async fn certified(
     Ok(Some((site, config)))
 }
 
-/// How the page proves itself, and what it may be called.
+/// Returns the TLS configuration, and the host names in the certificate.
 pub(super) fn config(site: &Site) -> Result<(Arc<ServerConfig>, Vec<String>), String> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(site.chain.as_bytes()).collect();
     let chain = chain.map_err(|e| format!("the page's certificate can't be read: {e}"))?;
@@ -177,7 +179,7 @@ pub(super) fn config(site: &Site) -> Result<(Arc<ServerConfig>, Vec<String>), St
     Ok((Arc::new(config), names))
 }
 
-/// One connection, until either side ends it.
+/// Serves one connection until either side closes it.
 pub(super) async fn serve(
     stream: TcpStream,
     ends: Ends,
@@ -185,7 +187,7 @@ pub(super) async fn serve(
     gate: Arc<Gate>,
     is_full: bool,
 ) {
-    // What fails is between a stranger and us, and no news.
+    // Handshake failures of unauthenticated clients are not worth logging.
     let Ok(Ok(stream)) = timeout(HEAD, TlsAcceptor::from(config).accept(stream)).await else {
         return;
     };
@@ -201,7 +203,8 @@ pub(super) async fn serve(
         .keep_alive_timeout(HEAD)
         .max_header_list_size(HEAD_BYTES)
         .max_concurrent_streams(STREAMS);
-    // Else somebody who says nothing after the handshake would be waited for.
+    // Fix the protocol: auto-detection would wait indefinitely for a client that sends nothing
+    // after the handshake.
     let http = if is_h2 {
         http.http2_only()
     } else {

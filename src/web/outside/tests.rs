@@ -1,4 +1,5 @@
-//! The gate and the login, before a daemon that knows tickets and nothing else; and a browser's way through TLS.
+//! Tests of admission and login against a mock daemon that handles only tokens, and of the TLS
+//! listener.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use crate::web::serve::Ends;
 
 const KEPT: &str = "what all members keep";
 
-/// What a daemon does about guests, alone.
+/// A mock daemon that only authenticates web clients.
 struct Daemon {
     book: Book,
     notes: Notes,
@@ -88,7 +89,7 @@ struct House {
     _dir: TempDir,
 }
 
-/// Says who came in, and whether a change would be meant.
+/// Test handler that reports whether the request passes the cross-site check.
 async fn who(visit: Visit) -> String {
     assert!(visit.has_ticket() && visit.is_local().is_ok());
     format!("meant: {}", visit.is_meant().is_ok())
@@ -146,7 +147,7 @@ fn token(scope: Scope) -> String {
     Sealer::new(KEPT).seal(&ticket).expect("short").0
 }
 
-/// What is answered: status, the headers that matter, text.
+/// A response: status, relevant headers and body.
 struct Answer {
     status: StatusCode,
     cookie: String,
@@ -195,7 +196,7 @@ impl House {
 const HERE: &str = "192.0.2.7";
 
 #[tokio::test]
-async fn a_code_becomes_a_cookie_once() {
+async fn login_code_is_exchanged_for_a_cookie_once() {
     let house = house("").await;
     let page = [("accept", "text/html,*/*")];
     let away = house.ask(HERE, "GET /nodes/h%201", &page, "").await;
@@ -255,7 +256,7 @@ async fn a_code_becomes_a_cookie_once() {
 }
 
 #[tokio::test]
-async fn programs_show_a_token_and_get_no_further_than_its_scope() {
+async fn api_tokens_are_limited_to_their_scope() {
     let house = house("").await;
     let away = house.ask(HERE, "GET /", &[], "").await;
     assert_eq!(away.status, StatusCode::UNAUTHORIZED);
@@ -276,7 +277,7 @@ async fn programs_show_a_token_and_get_no_further_than_its_scope() {
 }
 
 #[tokio::test]
-async fn each_refusal_names_its_limit() {
+async fn each_rejection_names_its_limit() {
     let house = house("\n[web]\nfrom = ['192.0.2.0/24']\n").await;
     let other_name = [("host", "evil.example:7630")];
     let shown = format!("Bearer {}", token(Scope::Write));
@@ -313,7 +314,8 @@ async fn each_refusal_names_its_limit() {
         .await;
     assert_eq!(fits.status, StatusCode::OK, "{}", fits.text);
 
-    // Ten guesses, whichever way; a right one does not help then, and who comes from elsewhere is not held up.
+    // After ten failures of either kind, even a valid code is rejected; other addresses are
+    // unaffected.
     for guess in 0..10 {
         let answer = match guess % 2 {
             0 => {
@@ -338,7 +340,7 @@ async fn each_refusal_names_its_limit() {
         house.ask("192.0.2.8", &line, &[], "").await.status,
         StatusCode::OK
     );
-    // So many pages are told of changes, until one is closed.
+    // Event streams are limited until one is closed.
     let mut open = Vec::new();
     let status = loop {
         let request = Request::get("/api/v1/events").header("host", "host1");
@@ -363,7 +365,7 @@ async fn each_refusal_names_its_limit() {
         )
         .await;
     assert_eq!(again.status, StatusCode::OK);
-    // So many requests at once.
+    // The burst limit for requests.
     let mut answered = 0;
     while house.ask("192.0.2.9", "GET /login", &[], "").await.status == StatusCode::OK {
         answered += 1;
@@ -373,7 +375,7 @@ async fn each_refusal_names_its_limit() {
 }
 
 #[tokio::test]
-async fn without_a_daemon_nobody_is_known_and_the_page_says_so() {
+async fn token_is_unverified_without_a_daemon() {
     let house = house("").await;
     std::fs::remove_file(&house.paths.socket).expect("it was there");
     let shown = format!("Bearer {}", token(Scope::Read));
@@ -383,7 +385,7 @@ async fn without_a_daemon_nobody_is_known_and_the_page_says_so() {
     assert_eq!(answer.text, "meant: false");
 }
 
-/// What a browser gets that trusts the authority.
+/// Connects over TLS like a browser that trusts the CA.
 async fn over_tls(
     house: &House,
     alpn: &[&[u8]],
@@ -435,7 +437,7 @@ async fn over_tls(
 }
 
 #[tokio::test]
-async fn the_page_speaks_tls_1_3_alone_and_both_versions_of_http() {
+async fn serves_http_1_and_2_over_tls_1_3_only() {
     let house = house("").await;
     let new = [&rustls::version::TLS13];
     let (spoken, text) = over_tls(&house, &[b"http/1.1"], &new)

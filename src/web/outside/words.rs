@@ -1,7 +1,7 @@
-//! What browsers and programs write into the head of a request, and what somebody typed into a form. All of it comes from strangers:
-//! what can't be read is not there.
+//! Parsers for request headers and form fields. All input is untrusted; anything malformed is
+//! treated as absent.
 
-/// The host in `host:7630` or `[fd00::1]:7630`: a name, or an address without brackets.
+/// Returns the host of `host:7630` or `[fd00::1]:7630`: a name, or an address without brackets.
 pub fn host(authority: &str) -> Option<&str> {
     if let Some(rest) = authority.strip_prefix('[') {
         let (host, port) = rest.split_once(']')?;
@@ -19,20 +19,20 @@ fn is_port(text: &str) -> bool {
     port.is_some_and(|port| port.bytes().all(|it| it.is_ascii_digit()))
 }
 
-/// The value of a cookie of this name.
+/// Returns the value of the cookie with this name.
 pub fn cookie<'h>(header: &'h str, name: &str) -> Option<&'h str> {
     let mut all = header.split(';').map(str::trim);
     all.find_map(|cookie| cookie.strip_prefix(name)?.strip_prefix('='))
 }
 
-/// What a program shows in `Authorization: Bearer ...`.
+/// Returns the token of an `Authorization: Bearer ...` header.
 pub fn bearer(header: &str) -> Option<&str> {
     let (kind, shown) = header.split_once(' ')?;
     let shown = shown.trim();
     (kind.eq_ignore_ascii_case("bearer") && !shown.is_empty()).then_some(shown)
 }
 
-/// A field of a form, or of what follows the `?` of an address.
+/// Returns a decoded field of a form or query string.
 pub fn field(form: &str, name: &str) -> Option<String> {
     let mut fields = form.split('&').filter_map(|field| field.split_once('='));
     let (_, value) = fields.find(|field| field.0 == name)?;
@@ -53,7 +53,7 @@ fn digit(letter: u8) -> Option<u8> {
     u8::try_from(value).ok()
 }
 
-/// The same text as a field has it.
+/// Percent-encodes text for a form or query field.
 pub fn as_field(text: &str) -> String {
     let mut written = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -66,7 +66,7 @@ pub fn as_field(text: &str) -> String {
     written
 }
 
-/// A place on this page, and nowhere else: browsers take `//host` and `/\host` for other machines.
+/// Accepts only a path on this site. Browsers treat `//host` and `/\host` as other hosts.
 pub fn own_place(text: &str) -> Option<&str> {
     let is_plain = text
         .bytes()
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_is_read_with_and_without_its_port() {
+    fn parses_host_with_and_without_port() {
         for (written, read) in [
             ("host1", Some("host1")),
             ("host1:7630", Some("host1")),
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_is_found_among_the_rest() {
+    fn extracts_cookie_and_bearer_token() {
         let header = "systole_theme=dark; __Host-systole=a.b=; x__Host-systole=no";
         assert_eq!(cookie(header, "__Host-systole"), Some("a.b="));
         assert_eq!(cookie("__Host-systole2=x", "__Host-systole"), None);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_comes_back_as_it_was_written() {
+    fn form_field_round_trips() {
         let text = "/nodes/a&b=c+d%€ ";
         let form = format!("x=1&to={}&y", as_field(text));
         assert_eq!(field(&form, "to").as_deref(), Some(text));
@@ -121,9 +121,9 @@ mod tests {
     }
 
     proptest::proptest! {
-        /// As the fuzz target `guests` asks for longer.
+        /// A short version of the fuzz target `guests`.
         #[test]
-        fn whatever_strangers_write_is_read_or_left(text in ".*") {
+        fn arbitrary_input_is_parsed_or_rejected(text in ".*") {
             if let Some(host) = host(&text) {
                 proptest::prop_assert!(!host.is_empty());
                 let _ = crate::rpc::is_named(&["*.example.org".to_owned()], host);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_sent_elsewhere() {
+    fn rejects_redirects_to_other_hosts() {
         assert_eq!(own_place("/nodes/h%201"), Some("/nodes/h%201"));
         for other in [
             "",

@@ -1,5 +1,5 @@
-//! What can be done to a resource, to a node, or with an earlier configuration. Each has a page that says first what it would lead
-//! to; with a script that page opens beside the one from which it was asked for.
+//! Actions on a resource, a node or an earlier configuration. Each has a page that previews its
+//! effects first; with JavaScript, that page opens as a dialog.
 
 use axum::http::StatusCode;
 use maud::{Markup, html};
@@ -18,14 +18,14 @@ use crate::cli::failure::Failure;
 use crate::terms::{CrmExit, span};
 use crate::web::tongue::Tongue;
 
-/// For how long a move holds.
+/// The lifetimes offered for a move.
 const LASTING: [&str; 5] = ["1m", "10m", "30m", "8h", "forever"];
-/// That of somebody who says nothing about it.
+/// The default lifetime.
 const USUAL: &str = "30m";
-/// A change of the configuration that nobody confirms is taken back after so many seconds.
+/// Seconds after which an unconfirmed configuration change is rolled back.
 pub(super) const CONFIRM_S: u64 = 300;
 
-/// What it is done to.
+/// The target of an action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Whom {
     Resource(String),
@@ -34,7 +34,7 @@ pub(super) enum Whom {
     Change(u64),
 }
 
-/// What is done.
+/// The kind of action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::web) enum Verb {
     Move,
@@ -69,7 +69,7 @@ impl Verb {
         Verb::Rollback,
     ];
 
-    /// What stands in the address.
+    /// Returns the action's URL path segment.
     fn word(self) -> &'static str {
         match self {
             Self::Move => "move",
@@ -88,7 +88,7 @@ impl Verb {
         }
     }
 
-    /// The right that it needs.
+    /// Returns the permission that the action requires.
     pub(super) fn needs(self) -> Deed {
         match self {
             Self::Cleanup => Deed::CleanUp,
@@ -98,7 +98,7 @@ impl Verb {
     }
 }
 
-/// Something that can be done to something.
+/// An action and its target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Act {
     pub(super) whom: Whom,
@@ -106,14 +106,14 @@ pub(super) struct Act {
 }
 
 impl Act {
-    /// What an address means; nothing if that can't be done to it.
+    /// Parses an action from a URL. Returns `None` if it does not apply to the target.
     pub(super) fn at(whom: Whom, word: &str) -> Option<Self> {
         let verb = Verb::ALL.into_iter().find(|verb| verb.word() == word)?;
         let act = Self { whom, verb };
         act.change(&Sent::default()).map(|_| act)
     }
 
-    /// The change that a form asks for.
+    /// Returns the change that the form requests.
     fn change(&self, sent: &Sent) -> Option<Change> {
         let to = sent.get("to").map(str::to_owned);
         let lasting = match sent.get("for").unwrap_or(USUAL) {
@@ -160,7 +160,7 @@ impl Act {
         Some(change)
     }
 
-    /// The page of what it is done to.
+    /// Returns the path of the target's page.
     fn home(&self) -> String {
         match &self.whom {
             Whom::Resource(id) => format!("/resources/{}", encoded(id)),
@@ -185,7 +185,7 @@ impl Act {
         html! { p.crumbs { a href=(list) { (title) } " / " (one) } }
     }
 
-    /// `Moving vip to host1`
+    /// Returns the subject of the preview sentence, such as `Moving vip to host1`.
     fn begins(&self, say: Tongue, sent: &Sent) -> Markup {
         let whom = match &self.whom {
             Whom::Resource(id) | Whom::Node(id) => name(id),
@@ -199,8 +199,8 @@ impl Act {
     }
 }
 
-/// Buttons that lead to pages like this; off, with the reason beside them, where they would lead nowhere, and not there for who has no
-/// right to it.
+/// Renders the action buttons. A button is disabled, with the reason, if the action is currently
+/// impossible, and omitted if the user lacks permission.
 pub(super) fn buttons(now: &Now, whom: &Whom, verbs: &[Verb]) -> Markup {
     let mut reasons: Vec<Markup> = Vec::new();
     let mut each = Vec::new();
@@ -234,13 +234,13 @@ pub(super) fn buttons(now: &Now, whom: &Whom, verbs: &[Verb]) -> Markup {
     }
 }
 
-/// The page, or what came of it.
+/// Renders the preview page, or executes the submitted action.
 pub(super) fn reply(now: &mut Now, act: &Act, sent: &Sent) -> Result<Reply, Failure> {
     let places = match act.verb {
         Verb::Move | Verb::Ban => places(now, act)?,
         _ => Vec::new(),
     };
-    // Who only opens the page sees what is likeliest meant.
+    // Preselect the most likely node when the page is first opened.
     let sent = &match (sent.get("to"), places.iter().find(|it| it.likely)) {
         (None, Some(place)) => sent.with("to", &place.node),
         _ => sent.clone(),
@@ -251,7 +251,7 @@ pub(super) fn reply(now: &mut Now, act: &Act, sent: &Sent) -> Result<Reply, Fail
     let look = |now: &Now| -> Result<Plan, Failure> {
         let mut plan = plan(&mut *now.theirs(), &change)?;
         if let (Verb::Fence, Whom::Node(name)) = (act.verb, &act.whom) {
-            // Whoever types the name has thought about it.
+            // Typing the node name is confirmation enough, so drop this warning.
             let itself = format!("fences {name}:");
             plan.guard_rails
                 .retain(|rail| !rail.text.starts_with(&itself));
@@ -264,7 +264,7 @@ pub(super) fn reply(now: &mut Now, act: &Act, sent: &Sent) -> Result<Reply, Fail
     };
     if !sent.does {
         let planned = look(now);
-        // What is not there at all has no form.
+        // A nonexistent target gets no form.
         if let Err(failure) = &planned
             && failure.exit == CrmExit::NO_SUCH
             && places.is_empty()
@@ -296,7 +296,7 @@ pub(super) fn reply(now: &mut Now, act: &Act, sent: &Sent) -> Result<Reply, Fail
     Ok(Reply::Page(status, content))
 }
 
-/// Under which a change is made.
+/// Returns the commit options from the form.
 pub(super) fn terms(sent: &Sent, mark: crate::cli::change::Mark) -> Terms {
     Terms {
         shown: Some(mark),
@@ -305,13 +305,13 @@ pub(super) fn terms(sent: &Sent, mark: crate::cli::change::Mark) -> Terms {
     }
 }
 
-/// A node to which a resource may go.
+/// A candidate node for a resource.
 struct Place {
     node: String,
-    /// Why not.
+    /// Why the resource cannot run there, if it cannot.
     hindrance: Option<&'static str>,
     is_there: bool,
-    /// The best one for what is to be done.
+    /// Whether this is the most likely choice for the action.
     likely: bool,
 }
 
@@ -339,7 +339,7 @@ fn places(now: &mut Now, act: &Act) -> Result<Vec<Place>, Failure> {
             likely: false,
         })
         .collect();
-    // It leaves the node where it is, and goes to the first of the others.
+    // A ban defaults to the current node, and a move to the first of the others.
     let leaves = act.verb == Verb::Ban;
     if let Some(best) = places
         .iter_mut()
@@ -402,7 +402,7 @@ fn form(
     }
 }
 
-/// What somebody should know who does this for the first time.
+/// Returns a short explanation of the action for first-time users.
 fn reason(say: Tongue, act: &Act) -> Option<&'static str> {
     Some(match (act.verb, &act.whom) {
         (Verb::Fence, _) => say.fencing_means(),
@@ -414,7 +414,7 @@ fn reason(say: Tongue, act: &Act) -> Option<&'static str> {
     })
 }
 
-/// For how long, in words.
+/// Formats a lifetime for display.
 fn lasting(say: Tongue, value: &str) -> String {
     match value.split_at(value.len() - 1) {
         (count, "m") if let Ok(count) = count.parse() => say.minutes(count),
@@ -460,10 +460,11 @@ fn fields(say: Tongue, act: &Act, sent: &Sent, places: &[Place]) -> Markup {
     }
 }
 
-/// Why it is done, and that it may be only for now.
+/// Renders the comment field and the automatic rollback option.
 pub(super) fn for_now(now: &Now, sent: &Sent) -> Markup {
     let (say, may) = (now.say, now.may(Deed::Try));
-    // A box that is not ticked says nothing: who has seen it before sends the comment, too.
+    // An unticked checkbox is not submitted. The comment field shows whether the form was displayed
+    // before.
     let confirm = sent.text("comment").is_none() || sent.get("confirm").is_some();
     html! {
         label.field { (say.what_is_it_for()) " " input name="comment" size="40" value=(sent.get("comment").unwrap_or_default()); }

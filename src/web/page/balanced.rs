@@ -1,4 +1,4 @@
-//! Real servers as each node sees them, and where a VRRP speaker stands, on the page of the resource.
+//! Resource page tiles for real servers, as each node sees them, and for VRRP state.
 
 use std::net::SocketAddr;
 
@@ -11,7 +11,7 @@ use crate::cli::show::states::{Said, States};
 use crate::vrrp::story::Story;
 use crate::web::tongue::Tongue;
 
-/// A tile for each virtual server and each speaker.
+/// Renders a tile for each virtual server and each VRRP speaker.
 pub(super) fn tiles(say: Tongue, states: &States) -> Markup {
     html! {
         @for (said, servers) in &states.virtual_servers { (virtual_server(say, said, servers, states.now_s)) }
@@ -19,7 +19,7 @@ pub(super) fn tiles(say: Tongue, states: &States) -> Markup {
     }
 }
 
-/// A line for each real server, and a column for each node.
+/// Renders a row per real server and a column per node.
 fn virtual_server(say: Tongue, said: &Said<Picture>, servers: &[SocketAddr], now_s: i64) -> Markup {
     let all = said.nodes.iter();
     let seen = all.filter_map(|(node, picture)| Some((node, picture.as_ref()?)));
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_node_has_a_column_and_reasons_stay_text() {
+    fn renders_a_column_per_node_and_escapes_reasons() {
         let picture = r#"{"plane":"ipvs","quorum":false,"sorry":"10.0.0.9:80","servers":[{"at":"10.0.0.1:80","weight":0,"of":1,
             "trouble":{"check":"HTTP_GET","why":"<b>500</b>","since_s":40}}]}"#;
         let states = States {

@@ -1,4 +1,4 @@
-//! Changes of the configuration: who made each, what it was about, and the way back.
+//! Configuration history pages: the author and content of each change, and rollback.
 
 use maud::{Markup, html};
 
@@ -14,10 +14,10 @@ use crate::cli::show::changes::{lines_changed, text_of};
 use crate::rpc::AdminRequest;
 use crate::web::tongue::Tongue;
 
-/// So many objects are named in a row.
+/// Maximum number of objects named in a row.
 const NAMED: usize = 4;
 
-/// Who made it, by name where there is one.
+/// Returns the author of a change, by name if known.
 pub(super) fn who(say: Tongue, entry: &HistoryEntry) -> String {
     match entry.user.as_str() {
         "" if entry.uid.is_none() => say.the_cluster_itself().to_owned(),
@@ -26,7 +26,7 @@ pub(super) fn who(say: Tongue, entry: &HistoryEntry) -> String {
     }
 }
 
-/// The newest first.
+/// Renders the changes as a table, newest first.
 pub(super) fn table(say: Tongue, log: &[HistoryEntry]) -> Markup {
     html! {
         table {
@@ -46,7 +46,7 @@ pub(super) fn table(say: Tongue, log: &[HistoryEntry]) -> Markup {
     }
 }
 
-/// What was said about it, or else what it was about.
+/// Renders the change's comment, or else its affected objects.
 fn what(say: Tongue, entry: &HistoryEntry) -> Markup {
     let objects = entry.objects.iter().take(NAMED);
     html! {
@@ -57,7 +57,7 @@ fn what(say: Tongue, entry: &HistoryEntry) -> Markup {
     }
 }
 
-/// One of them.
+/// Renders the page of one change.
 pub(super) fn one(now: &mut Now, number: u64) -> Result<Content, Failure> {
     let say = now.say;
     let access = &mut *now.theirs();
@@ -66,7 +66,7 @@ pub(super) fn one(now: &mut Now, number: u64) -> Result<Content, Failure> {
     let is_newest = newest.last().is_some_and(|last| last.number == number);
     let before = match number {
         0 | 1 => None,
-        // It may be forgotten already.
+        // The previous change may no longer be retained.
         number => entry(access, number - 1).ok(),
     };
     let before = before.and_then(|it| configuration(&it).ok());

@@ -1,4 +1,5 @@
-//! Several clusters at a glance: a line for each with its answer, the worst first. What is to be done there is done on its own page.
+//! Multi-cluster overview: one status line per cluster, worst first. Actions are taken in each
+//! cluster's own web UI.
 
 use maud::{Markup, html};
 use serde_json::json;
@@ -11,7 +12,7 @@ use crate::cli::analysis::board::Mood;
 use crate::web::clusters::Cluster;
 use crate::web::tongue::Tongue;
 
-/// What this cluster answers to others that ask.
+/// Returns this cluster's summary as JSON, for other clusters' overviews.
 pub(super) fn own(now: &Now) -> String {
     let quorate = now.status().quorate;
     let verdicts = now.verdicts.as_deref();
@@ -30,7 +31,7 @@ pub(super) fn own(now: &Now) -> String {
     format!("{told}\n")
 }
 
-/// How one fares, as far as it says so.
+/// Returns a cluster's reported state.
 fn mood(it: &Cluster) -> Mood {
     let told = it.heard.as_ref().filter(|_| it.silent.is_none());
     match told.map(|(_, told)| told.state.as_str()) {
@@ -42,10 +43,10 @@ fn mood(it: &Cluster) -> Mood {
     }
 }
 
-/// The view.
+/// Renders the view.
 pub(super) fn content(say: Tongue, all: &[Cluster]) -> Content {
     let mut rows: Vec<(Mood, &Cluster)> = all.iter().map(|it| (mood(it), it)).collect();
-    // One that says nothing may be the worst of those that still run.
+    // An unreachable cluster ranks right after those that are down.
     let rank = |mood: Mood| match mood {
         Mood::Bad => 0,
         Mood::Unsure => 1,
@@ -100,7 +101,7 @@ fn row(say: Tongue, mood: Mood, it: &Cluster) -> Markup {
     }
 }
 
-/// How one is added.
+/// Renders instructions for adding a cluster.
 fn steps(say: Tongue) -> Markup {
     let steps = html! {
         ol.steps {

@@ -1,5 +1,5 @@
-//! The configuration as a text that can be changed: what a change would do is shown while it is written, what is wrong stands where
-//! it is wrong, and two who change it at once see what the other did.
+//! The configuration editor. It previews a change as the user types, shows errors at their
+//! position, and shows concurrent changes by other users.
 
 use std::ops::Range;
 
@@ -28,41 +28,41 @@ use crate::terms::CrmExit;
 use crate::web::tongue::Tongue;
 use crate::xml::Element;
 
-/// So many of the newest changes are listed.
+/// Number of recent changes listed.
 const CHANGES: usize = 25;
-/// The configurations after so many changes may still be known.
+/// Number of recent changes whose full configuration may still be retained.
 const KEPT: usize = 50;
 
-/// A text, and the configuration that it was made from.
+/// The editor's text, and the configuration version that it is based on.
 pub(super) struct Written {
     pub(super) text: String,
     pub(super) version: String,
-    /// It is not what anybody would get who opens the page.
+    /// Whether the text differs from a freshly loaded page.
     pub(super) is_changed: bool,
 }
 
-/// What somebody is told about it.
+/// The result of checking the text.
 enum Verdict {
-    /// Nobody has changed anything yet.
+    /// The text has not been edited.
     Untouched,
-    /// This would follow.
+    /// The text is valid and has this plan.
     Leads(Box<Plan>, Vec<String>),
-    /// It can't be used.
+    /// The text is invalid.
     Wrong(Failure),
-    /// There is another configuration by now.
+    /// The configuration has changed in the meantime.
     Overtaken(Overtaken),
 }
 
-/// What others did meanwhile.
+/// Concurrent changes by other users.
 struct Overtaken {
     who: Vec<HistoryEntry>,
     theirs: String,
     yours: String,
-    /// The configuration with which somebody began is still known.
+    /// Whether the base configuration of the edit is still retained.
     can_merge: bool,
 }
 
-/// The view, or what came of it.
+/// Renders the editor, or commits the submitted text.
 pub(super) fn reply(now: &mut Now, sent: &Sent) -> Result<Reply, Failure> {
     let say = now.say;
     let (Some(text), Some(version)) = (sent.text("text"), sent.get("version")) else {
@@ -80,7 +80,7 @@ pub(super) fn reply(now: &mut Now, sent: &Sent) -> Result<Reply, Failure> {
     };
     let newest = match now.theirs().cib() {
         Ok(newest) => newest,
-        // Without a majority nothing can be changed, and what somebody wrote stays where it is.
+        // Without quorum nothing can be changed; keep the user's text in the editor.
         Err(failure) => {
             let status = status_of(&failure);
             let content = page(now, sent, &written, &Verdict::Wrong(failure), None)?;
@@ -122,7 +122,7 @@ pub(super) fn reply(now: &mut Now, sent: &Sent) -> Result<Reply, Failure> {
                 Err(Refusal::Failed(failure)) => Some(Refused::from(&failure)),
             },
         };
-        // Somebody was quicker by less than this took.
+        // Another user committed a change while this one was being processed.
         let newest = now.theirs().cib().unwrap_or(newest);
         if written.version != version_of(&newest) {
             let verdict = Verdict::Overtaken(overtaken(now, &written, &newest)?);
@@ -134,18 +134,18 @@ pub(super) fn reply(now: &mut Now, sent: &Sent) -> Result<Reply, Failure> {
         Ok(plan) => Verdict::Leads(Box::new(plan), notes),
         Err(failure) => Verdict::Wrong(failure),
     };
-    // Without a refusal, it was asked whether it can be used.
+    // Without a rejection, this was only a validation request.
     let status = refused.as_ref().map_or(StatusCode::OK, |it| it.status);
     let content = page(now, sent, &written, &verdict, refused)?;
     Ok(Reply::Page(status, content))
 }
 
-/// By what a text is known whose plan somebody has seen: another one may do the same deeds.
+/// Returns the digest of the previewed text, since a different text may have the same plan.
 fn digest_of(written: &Written) -> String {
     crate::xml::digest::bytes(written.text.as_bytes())
 }
 
-/// What was said about the change is still said when its fields are not there.
+/// Carries the comment and rollback option in hidden fields while their inputs are not shown.
 pub(super) fn said_so_far(sent: &Sent) -> Markup {
     html! {
         @for key in ["comment", "confirm"] {
@@ -158,7 +158,7 @@ fn text(cib: &Cib) -> String {
     cib.configuration().map(text_of).unwrap_or_default()
 }
 
-/// The configuration that somebody began with, if it is still known, and what came after it.
+/// Returns the base configuration of an edit, if still retained, and the changes since.
 fn since(now: &Now, version: &str) -> Result<(Option<Element>, Vec<HistoryEntry>), Failure> {
     let access = &mut *now.theirs();
     let mut all = entries(access, AdminRequest::Log { last: KEPT })?;
@@ -197,7 +197,7 @@ fn overtaken(now: &Now, written: &Written, newest: &Cib) -> Result<Overtaken, Fa
     })
 }
 
-/// What somebody wrote becomes a change of the newest configuration. Returns what should be looked at.
+/// Rebases the user's text onto the latest configuration. Returns notes about conflicts.
 fn merge(now: &Now, written: &mut Written, newest: &Cib) -> Result<Vec<String>, Failure> {
     let (Some(base), _) = since(now, &written.version)? else {
         return Ok(Vec::new());
@@ -269,7 +269,7 @@ fn page(
     Ok(Content::form(say.configuration().to_owned(), body))
 }
 
-/// What it comes to, in a sentence, and what is to be said beside it.
+/// Returns the headline's severity, sentence and details.
 fn headline(
     say: Tongue,
     verdict: &Verdict,
@@ -361,7 +361,7 @@ pub(super) fn editor(say: Tongue, written: &Written, wrong: Option<usize>) -> Ma
             ol #lines aria-hidden="true" {
                 @for line in 1..=lines { li class=[(wrong == Some(line)).then_some("bad")] { (line) } }
             }
-            // A browser leaves out the first line break.
+            // Browsers drop the first line break in a textarea.
             textarea #text name="text" rows=(lines) spellcheck="false" autocapitalize="off" autocomplete="off"
                 aria-label=(say.text_in_crm()) aria-describedby="plan-title"
                 data-changed[written.is_changed] { "\n" (written.text) }
@@ -371,7 +371,7 @@ pub(super) fn editor(say: Tongue, written: &Written, wrong: Option<usize>) -> Ma
     }
 }
 
-/// Where a wrong word is. All count from 1, and letters, not bytes.
+/// Position of an error. Line and column start at 1 and count characters, not bytes.
 #[derive(Debug, PartialEq, Eq)]
 struct Place {
     line: usize,
@@ -399,7 +399,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_word_is_found_by_whoever_counts_letters() {
+    fn error_position_counts_characters() {
         let source = "node 1: h1\n\u{e4}\tgroup web shpo\n".to_owned();
         let at = source.find("shpo").expect("there");
         let found = place(&(source.clone(), at..at + 4));

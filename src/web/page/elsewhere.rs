@@ -1,5 +1,5 @@
-//! The same page on other machines of the cluster, for who sees this one fall silent. The links are in the page from the beginning:
-//! a machine that is lost can't be asked for them.
+//! Links to the same page on other nodes, shown when this node stops responding. They are part of
+//! every page, because a lost node cannot be asked for them.
 
 use std::net::IpAddr;
 
@@ -9,17 +9,17 @@ use super::held::Now;
 use super::parts::{cmd, name};
 use crate::web::door::Visit;
 
-/// So many machines are named.
+/// Maximum number of nodes linked.
 const NAMED: usize = 4;
 
 /// A member of the cluster.
 struct Machine<'m> {
     name: &'m str,
-    /// Each network has its place in the list of each member.
+    /// The member's addresses; each network has the same index in every member's list.
     addresses: Vec<IpAddr>,
 }
 
-/// Ways to the same view elsewhere, for the browser that asked.
+/// Renders links to the same view on other nodes, suited to how this browser connects.
 pub(super) fn links(visit: &Visit, now: Option<&Now>) -> Markup {
     let status = now.filter(|now| now.part.is_none()).map(Now::status);
     let (mut own, mut others) = (None, Vec::new());
@@ -50,7 +50,8 @@ pub(super) fn links(visit: &Visit, now: Option<&Now>) -> Markup {
     }
 }
 
-/// By which name or address, and port, this browser reaches another member, if it reaches all of them the same way.
+/// Returns the host and port by which this browser reaches another member, assuming that it reaches
+/// all members the same way.
 fn host(asked: &str, own: Option<&Machine<'_>>, other: &Machine<'_>) -> String {
     let end = asked.rfind(':').filter(|at| !asked[*at..].contains(']'));
     let (host, port) = asked.split_at(end.unwrap_or(asked.len()));
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn others_are_reached_as_this_one_is() {
+    fn links_use_the_same_address_form_as_the_request() {
         let machine = |name, addresses: [&str; 2]| Machine {
             name,
             addresses: addresses.map(|it| it.parse().expect("an address")).into(),

@@ -1,5 +1,5 @@
-//! What the loss of each node would mean, worked out once for each state of the cluster and by one thread at a time: it plays all
-//! of them through.
+//! Cached node loss forecast. It simulates the loss of every node, so it is computed once per
+//! cluster state, by one thread at a time.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::cli::analysis::forecast::{Verdict, each_loss};
 use crate::web::daemon::Seen;
 use crate::web::pages::Pages;
 
-/// The last forecast, and who waits for the next one.
+/// The latest forecast, and the requests waiting for the next one.
 pub(super) struct Foreseen {
     shared: Arc<Shared>,
 }
@@ -23,16 +23,16 @@ struct Shared {
 
 #[derive(Default)]
 struct Known {
-    /// The state it was made from.
+    /// The cluster state that the forecast is based on.
     from: String,
     found: Option<Arc<Vec<Verdict>>>,
     under_way: bool,
-    /// Somebody was shown a page without it.
+    /// Whether a page was served without the forecast.
     missed: bool,
 }
 
 impl Foreseen {
-    /// Nothing is known yet.
+    /// Creates an empty cache.
     pub(super) fn new(pages: Arc<Pages>) -> Self {
         let shared = Shared {
             known: Mutex::default(),
@@ -44,7 +44,8 @@ impl Foreseen {
         }
     }
 
-    /// That of this state; none if it takes longer. Then pages are told when it is there.
+    /// Returns the forecast for this state, or `None` on timeout. Open pages are then notified when
+    /// it is ready.
     pub(super) async fn of(&self, seen: &Seen, patience: Duration) -> Option<Arc<Vec<Verdict>>> {
         let shared = &self.shared;
         let from = format!("{} {}", seen.measured.cib, seen.status.quorate);

@@ -1,4 +1,4 @@
-//! What somebody filled in, and what becomes of it.
+//! Submitted form data, and the possible responses.
 
 use std::collections::BTreeSet;
 
@@ -6,21 +6,21 @@ use axum::http::StatusCode;
 
 use super::frame::Content;
 
-/// What came with a request.
+/// The fields of a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Sent {
     fields: Vec<(String, String)>,
-    /// It is to be done, and not only looked at.
+    /// Whether to execute the action rather than preview it.
     pub(super) does: bool,
 }
 
 impl Sent {
-    /// Fields of a form, or words behind an address.
+    /// Wraps form fields or query parameters.
     pub(super) fn new(fields: Vec<(String, String)>, does: bool) -> Self {
         Self { fields, does }
     }
 
-    /// What a field says; nothing where it was left empty.
+    /// Returns a field's trimmed value, or `None` if it is empty.
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         let mut all = self.fields.iter().filter(|(known, _)| known == name);
         all.next_back()
@@ -28,34 +28,34 @@ impl Sent {
             .filter(|it| !it.is_empty())
     }
 
-    /// What a field says, with all that is around it. Browsers send lines as mail does.
+    /// Returns a field's untrimmed value, with the browser's CRLF line endings converted to LF.
     pub(super) fn text(&self, name: &str) -> Option<String> {
         let mut all = self.fields.iter().filter(|(known, _)| known == name);
         all.next_back()
             .map(|(_, value)| value.replace("\r\n", "\n"))
     }
 
-    /// The same, as if this had been said, too.
+    /// Returns a copy with one more field.
     pub(super) fn with(&self, name: &str, value: &str) -> Self {
         let mut sent = self.clone();
         sent.fields.push((name.to_owned(), value.to_owned()));
         sent
     }
 
-    /// The boxes of one name that are ticked.
+    /// Returns the values of the ticked checkboxes with this name.
     pub(super) fn ticked(&self, name: &str) -> BTreeSet<&str> {
         let all = self.fields.iter().filter(|(known, _)| known == name);
         all.map(|(_, value)| value.as_str()).collect()
     }
 }
 
-/// What the browser gets.
+/// A response to the browser.
 pub(super) enum Reply {
-    /// Something to look at.
+    /// A page.
     Page(StatusCode, Content),
-    /// It was done: what came of it is to be seen there.
+    /// A redirect to the page that shows the result of a completed action.
     See(String),
-    /// Something else than a page: its kind, and all of it.
+    /// A file: its content type and content.
     File(&'static str, String),
 }
 
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_empty_was_not_said() {
+    fn empty_field_counts_as_absent() {
         let fields = [
             ("to", " host1 "),
             ("for", ""),

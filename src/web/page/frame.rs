@@ -1,4 +1,5 @@
-//! What is around each view: the head with its links, how old all of it is, who looks at it; and the headers of every answer.
+//! The layout around each view (navigation, data age, current user), and the headers of every
+//! response.
 
 use std::sync::LazyLock;
 
@@ -17,7 +18,7 @@ use crate::clock;
 use crate::web::door::Visit;
 use crate::web::tongue::Tongue;
 
-/// What belongs to the page: name, kind, content.
+/// Static assets: name, content type and content.
 const ASSETS: [(&str, &str, &str); 3] = [
     (
         "style.css",
@@ -33,7 +34,7 @@ const ASSETS: [(&str, &str, &str); 3] = [
 ];
 const ICONS: &str = include_str!("../assets/icons.svg");
 
-/// Stands in the addresses of these files, so that browsers may keep them for good.
+/// Digest of the assets. It is part of their URLs, so browsers can cache them forever.
 static DIGEST: LazyLock<String> = LazyLock::new(|| {
     let mut all = Md5::new();
     ASSETS.iter().for_each(|(.., text)| all.update(text));
@@ -45,7 +46,7 @@ static DIGEST: LazyLock<String> = LazyLock::new(|| {
         .collect()
 });
 
-/// Nothing is loaded from elsewhere, nothing is sent there, and no other page has this one inside it.
+/// Returns the security headers: no external resources, no external requests and no framing.
 fn guards() -> [(HeaderName, &'static str); 3] {
     [
         (
@@ -58,7 +59,7 @@ fn guards() -> [(HeaderName, &'static str); 3] {
     ]
 }
 
-/// Where each view is, and how it is called.
+/// A view's path and title.
 type View = (&'static str, fn(Tongue) -> &'static str);
 const VIEWS: [View; 6] = [
     ("/", Tongue::overview),
@@ -69,22 +70,22 @@ const VIEWS: [View; 6] = [
     ("/what-if", Tongue::what_if),
 ];
 
-/// A view, without what is around it.
+/// A view's content, without the layout.
 pub(super) struct Content {
-    /// For the browser's tab: the answer in a few words.
+    /// The page title: a short status summary.
     pub(super) title: String,
-    /// So many services are down.
+    /// Number of services that are down.
     pub(super) down: usize,
-    /// It is renewed when something changes; not where somebody writes.
+    /// Whether the page refreshes on changes. False for forms.
     pub(super) live: bool,
-    /// There are no other views.
+    /// Whether this is the only view, so that there is no navigation.
     pub(super) alone: bool,
-    /// All that is in the main part.
+    /// The content of the main element.
     pub(super) body: Markup,
 }
 
 impl Content {
-    /// Nothing is down.
+    /// Creates a live view with no services down.
     pub(super) fn new(title: String, body: Markup) -> Self {
         Self {
             title,
@@ -95,7 +96,7 @@ impl Content {
         }
     }
 
-    /// With something to fill in.
+    /// Creates a form view, which does not refresh.
     pub(super) fn form(title: String, body: Markup) -> Self {
         Self {
             live: false,
@@ -104,19 +105,19 @@ impl Content {
     }
 }
 
-/// A sentence begins so.
+/// Capitalizes the first letter.
 pub(super) fn capital(text: &str) -> String {
     let mut letters = text.chars();
     let first = letters.next().into_iter().flat_map(char::to_uppercase);
     first.chain(letters).collect()
 }
 
-/// What a command would have said, as a headline: there lines for a shell are words like others.
+/// Turns a CLI message into a headline, with commands as plain text.
 pub(super) fn sentence(message: &str) -> String {
     format!("{}.", capital(&message.replace('`', "")))
 }
 
-/// One of the files that belong to the page.
+/// Serves a static asset.
 pub(super) async fn assets(visit: Visit, Path((digest, name)): Path<(String, String)>) -> Response {
     if let Err(refusal) = visit.is_local() {
         return refusal.into_response();
@@ -132,7 +133,7 @@ pub(super) async fn assets(visit: Visit, Path((digest, name)): Path<(String, Str
     (guards(), kept, *text).into_response()
 }
 
-/// What is no page.
+/// Returns a non-HTML response.
 pub(super) fn file(kind: &'static str, text: String) -> Response {
     let kept = [
         (header::CONTENT_TYPE, kind),
@@ -141,7 +142,7 @@ pub(super) fn file(kind: &'static str, text: String) -> Response {
     (guards(), kept, text).into_response()
 }
 
-/// The whole answer. Who may see nothing gets no links.
+/// Builds the full response. A user without access gets no navigation.
 pub(super) fn answered(
     status: StatusCode,
     visit: &Visit,
@@ -171,7 +172,7 @@ pub(super) fn answered(
         (header::CONTENT_TYPE, "text/html; charset=utf-8"),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    // What a browser would act on without showing it is written out, wherever it came from.
+    // Escape invisible control characters, whatever their source.
     let page = visible(&page.into_string()).into_owned();
     (status, guards(), kept, page).into_response()
 }
@@ -230,7 +231,7 @@ fn whole(
 fn top(visit: &Visit, of: Option<&Now>, cluster: &str, has_links: bool) -> Markup {
     let say = visit.say;
     let on = of.map_or(say.this_machine(), Now::node);
-    // What is below a view belongs to it.
+    // A view's subpages count as that view.
     let is_here = |path: &str| match path {
         "/" => visit.path == "/",
         path => visit.path.starts_with(path),
@@ -270,7 +271,7 @@ fn top(visit: &Visit, of: Option<&Now>, cluster: &str, has_links: bool) -> Marku
     }
 }
 
-/// A change that comes to an end by itself concerns everybody.
+/// Renders the banner for an unconfirmed change, which every user sees.
 fn trial(visit: &Visit, of: Option<&Now>) -> Markup {
     let Some((now, trial)) = of.and_then(|now| Some((now, now.status().trial.as_ref()?))) else {
         return html! {};

@@ -1,4 +1,5 @@
-//! What one page is made from: the CIB and the status of one moment, so that its parts never contradict each other.
+//! The data for one page: a single snapshot of the CIB and status, so that the page is
+//! self-consistent.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,40 +18,40 @@ use crate::web::diary::Note;
 use crate::web::tongue::Tongue;
 use crate::xml::Element;
 
-/// For what the daemon knows beside it.
+/// Timeout for further requests to the daemon.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// One moment.
+/// A snapshot of the cluster, and the user viewing it.
 pub(super) struct Now {
-    /// As `crm` reaches a cluster.
+    /// Read-only cluster access, through the same interface as `crm` uses.
     pub(super) access: Held,
     /// Resources and nodes.
     pub(super) board: Board,
-    /// What the loss of each node would mean, if that is worked out already.
+    /// The node loss forecast, if already computed.
     pub(super) verdicts: Option<Arc<Vec<Verdict>>>,
-    /// Who looks at it.
+    /// The current user.
     pub(super) caller: Caller,
-    /// What the way by which they came leaves of their rights.
+    /// The scope of the user's token, which limits their permissions.
     pub(super) scope: Scope,
-    /// All that they may read, if that is a part of the CIB. Then nothing else is shown.
+    /// The readable part of the CIB, if ACLs restrict this user. Nothing else is then shown.
     pub(super) part: Option<Cib>,
-    /// Members of this group administrate the cluster.
+    /// The group whose members administer the cluster.
     pub(super) admin_group: String,
-    /// The language that the page speaks with them.
+    /// The UI language.
     pub(super) say: Tongue,
-    /// Other clusters, as they were last heard.
+    /// The last known state of other clusters.
     pub(super) clusters: Vec<Cluster>,
-    /// What was seen to happen, where that is told.
+    /// The observed events, for the views that show them.
     pub(super) notes: Vec<Note>,
-    /// Leads to the cluster as this person reaches it at a prompt: whatever is changed goes there.
+    /// Opens cluster access with this user's permissions. All changes go through it.
     pub(super) reach: Reach,
 }
 
-/// A way to a cluster that other threads can take, too.
+/// A thread-safe factory for cluster access.
 pub(super) type Reach = Arc<dyn Fn() -> Box<dyn Access> + Send + Sync>;
 
 impl Now {
-    /// Works out what all views show.
+    /// Computes the data that all views share.
     pub(super) fn new(
         seen: Seen,
         verdicts: Option<Arc<Vec<Verdict>>>,
@@ -77,28 +78,28 @@ impl Now {
         }
     }
 
-    /// The cluster, as this node sees it.
+    /// Returns the cluster status as this node sees it.
     pub(super) fn status(&self) -> &ClusterStatus {
         &self.access.status
     }
 
-    /// That of the configuration: what happens in the cluster leaves it as it is.
+    /// Returns the configuration version, which status updates do not change.
     pub(super) fn version(&self) -> String {
         let version = self.access.cib.version();
         format!("{}.{}", version.admin_epoch, version.epoch)
     }
 
-    /// The cluster, with the rights of who looks at the page.
+    /// Returns cluster access with the current user's permissions.
     pub(super) fn theirs(&self) -> Box<dyn Access> {
         (self.reach)()
     }
 
-    /// The CIB.
+    /// Returns the CIB.
     pub(super) fn cib(&self) -> &Cib {
         &self.access.cib
     }
 
-    /// This node's name.
+    /// Returns this node's name.
     pub(super) fn node(&self) -> &str {
         let status = self.status();
         let me = status.members.iter().find(|it| it.id == status.me);
@@ -106,7 +107,7 @@ impl Now {
     }
 }
 
-/// A cluster that is read and not written.
+/// Read-only cluster access backed by the snapshot.
 pub(super) struct Held {
     cib: Cib,
     status: ClusterStatus,

@@ -1,4 +1,4 @@
-//! What happened, put together: what follows from one another is one incident. Pure.
+//! Groups related events into incidents. Pure.
 
 use super::changes::who;
 use super::parts::Words;
@@ -8,10 +8,10 @@ use crate::fencer::{Action, Record, State};
 use crate::web::diary::{Note, What};
 use crate::web::tongue::Tongue;
 
-/// After so long without anything, what happens is about something else.
+/// Quiet period after which the next event starts a new incident.
 const REST_MS: i64 = 10_000;
 
-/// Of what kind something is. In the order in which they are told where they happened at once.
+/// The kind of an event. Simultaneous events are listed in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::web) enum Sort {
     Change,
@@ -21,20 +21,20 @@ pub(in crate::web) enum Sort {
     Outage,
 }
 
-/// One thing that happened.
+/// One event in the timeline.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Moment {
     pub(super) from_ms: i64,
     pub(super) until_ms: i64,
-    /// Only the second is known.
+    /// Whether the time is known only to the second.
     pub(super) rough: bool,
     pub(super) sort: Sort,
     pub(super) text: Words,
-    /// Nodes and resources.
+    /// The affected nodes and resources.
     pub(super) about: Vec<String>,
-    /// Who changed something; in English, since the filter's address is sent to others.
+    /// The author of a change. Always in English, since it appears in filter URLs that users share.
     pub(super) by: Option<String>,
-    /// The number of a change of the configuration.
+    /// The number of the configuration change.
     pub(super) change: Option<u64>,
     pub(super) failed: bool,
 }
@@ -54,12 +54,12 @@ impl Moment {
         }
     }
 
-    /// A change of the configuration.
+    /// Creates the event for a configuration change.
     pub(super) fn change(say: Tongue, entry: &HistoryEntry) -> Self {
         let objects: Vec<String> = entry.objects.iter().map(|it| it.id.clone()).collect();
         let by = who(say, entry);
         let text = match (entry.comment.as_str(), objects.len()) {
-            // What the cluster does by itself it explains by itself.
+            // The comment of the cluster's own change is self-explanatory.
             (comment, _) if !comment.is_empty() && entry.user.is_empty() && entry.uid.is_none() => {
                 Words::Crm(comment.to_owned())
             }
@@ -76,7 +76,7 @@ impl Moment {
         }
     }
 
-    /// A node that was fenced, or was to be.
+    /// Creates the event for a successful or failed fencing attempt.
     pub(super) fn fencing(record: &Record) -> Option<Self> {
         let action = match record.action {
             Action::On => "unfencing",
@@ -99,7 +99,7 @@ impl Moment {
         })
     }
 
-    /// What an agent did, as far as the cluster remembers it.
+    /// Creates the event for a resource operation recorded in the CIB.
     pub(super) fn done(event: &Event) -> Self {
         Self {
             rough: true,
@@ -113,7 +113,7 @@ impl Moment {
         }
     }
 
-    /// What was seen to happen.
+    /// Creates the event for an entry of the in-memory event log.
     pub(super) fn seen(say: Tongue, note: &Note) -> Self {
         let Note {
             from_ms, until_ms, ..
@@ -146,33 +146,33 @@ impl Moment {
     }
 }
 
-/// What an agent did; how long it took stands beside it.
+/// Returns an operation's description without its duration, which is shown separately.
 fn deed(event: &Event) -> String {
     let took = event.took_ms.map(|ms| format!(", {ms} ms"));
     let text = took.and_then(|took| event.text.strip_suffix(&took));
     text.unwrap_or(&event.text).to_owned()
 }
 
-/// What belongs together, the oldest first.
+/// A group of related events, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Incident {
     pub(super) moments: Vec<Moment>,
 }
 
 impl Incident {
-    /// When it began.
+    /// Returns the start time of the first event.
     pub(super) fn begins_ms(&self) -> i64 {
         let all = self.moments.iter();
         all.map(|it| it.from_ms).min().unwrap_or(0)
     }
 
-    /// When the last of it was over.
+    /// Returns the end time of the last event.
     pub(super) fn until_ms(&self) -> i64 {
         let all = self.moments.iter();
         all.map(|it| it.until_ms).max().unwrap_or(0)
     }
 
-    /// What it was, in a few words: what began it, or else the worst of it.
+    /// Returns a short title: the incident's cause, or else its worst event.
     pub(super) fn title(&self, say: Tongue) -> Words {
         let first = |sort: Sort| self.moments.iter().find(|it| it.sort == sort);
         let lost = self.moments.iter();
@@ -190,20 +190,20 @@ impl Incident {
         told.map_or(Words::Own(String::new()), |it| it.text.clone())
     }
 
-    /// Services that were away, and for how many milliseconds.
+    /// Returns the services that were down, with the duration in milliseconds.
     pub(super) fn outages(&self) -> impl Iterator<Item = (&str, i64)> {
         let all = self.moments.iter().filter(|it| it.sort == Sort::Outage);
         all.filter_map(|it| Some((it.about.first()?.as_str(), it.until_ms - it.from_ms)))
     }
 
-    /// Whether anything in it went wrong.
+    /// Returns whether any event is a failure.
     pub(super) fn failed(&self) -> bool {
         self.moments.iter().any(|it| it.failed)
     }
 }
 
-/// The oldest first. A change of the configuration begins a new one, since what follows is because of it; so does the loss of a node,
-/// unless it is the next one.
+/// Groups events into incidents, oldest first. A configuration change starts a new incident, since
+/// it causes what follows. So does a node loss, unless the current incident already has one.
 pub(super) fn incidents(mut moments: Vec<Moment>) -> Vec<Incident> {
     moments.sort_by_key(|it| (it.from_ms, it.sort));
     let mut all: Vec<Incident> = Vec::new();
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_from_a_loss_is_one_incident() {
+    fn groups_a_node_loss_and_its_effects_into_one_incident() {
         let all = incidents(vec![
             moment(60_000, 0, Sort::Change, "db", false),
             moment(1_400, 50, Sort::Action, "web", false),

@@ -1,4 +1,5 @@
-//! Whether somebody may do something now. The daemon refuses by itself what may not be; here it is said before.
+//! Permission checks for the UI. The daemon enforces permissions itself; these checks only tell the
+//! user in advance.
 
 use maud::{Markup, html};
 use uuid::Uuid;
@@ -10,23 +11,23 @@ use crate::cib::{Command, Op, Origin, Target};
 use crate::fencer::Action;
 use crate::rpc::{AdminRequest, Scope, authorise};
 
-/// What needs a right.
+/// An operation that requires permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Deed {
-    /// The configuration is changed.
+    /// Changing the configuration.
     Configure,
-    /// It is changed, and that is taken back unless somebody confirms it.
+    /// Changing the configuration with automatic rollback unless confirmed.
     Try,
-    /// A change on trial is kept or taken back.
+    /// Confirming or rolling back an unconfirmed change.
     EndTrial,
-    /// Failures are forgotten.
+    /// Cleaning up failures.
     CleanUp,
-    /// A node is fenced.
+    /// Fencing a node.
     Fence,
 }
 
 impl Deed {
-    /// As the daemon is asked.
+    /// Returns the corresponding daemon request.
     fn request(self) -> AdminRequest {
         let (client, seq) = (Uuid::nil(), 0);
         let command = Box::new(Command::new(Op::Patch, Target::Whole, None));
@@ -61,10 +62,10 @@ impl Deed {
 }
 
 impl Now {
-    /// Whether who looks at the page may do this now.
+    /// Checks that the current user can perform this operation now.
     ///
     /// # Errors
-    /// Says why not, as it stands beside a button.
+    /// The reason, as shown beside the disabled button.
     pub(super) fn may(&self, deed: Deed) -> Result<(), Markup> {
         self.has_right(deed)?;
         if !self.status().quorate {
@@ -73,10 +74,11 @@ impl Now {
         Ok(())
     }
 
-    /// Whether who looks at the page may do this at all. Who may not is shown no button for it.
+    /// Checks that the current user has permission for this operation. Without it, no button is
+    /// shown.
     ///
     /// # Errors
-    /// Says why not, as it stands where the button would be.
+    /// The reason, as shown in place of the button.
     pub(super) fn has_right(&self, deed: Deed) -> Result<(), Markup> {
         if self.scope.allow(&deed.request()).is_err() {
             let why = match self.scope {
@@ -87,7 +89,7 @@ impl Now {
         }
         let granted = authorise(&self.caller, &self.admin_group, &deed.request(), self.cib());
         granted.map_err(|denied| crm(&format!("{denied}.")))?;
-        // Some role is enough to ask for a change; whether it is one that changes anything, the ACLs say.
+        // Any role may request a change; the ACLs decide whether it can write anything.
         let mut origin = Origin::default();
         self.caller.sign(&mut origin, self.cib());
         let root = self.cib().root();

@@ -1,17 +1,17 @@
-//! Two people changed the same text: what each did to it, put together statement by statement. Pure.
+//! Three-way merge of configuration texts, statement by statement. Pure.
 
 use indexmap::IndexMap;
 
-/// Both changes in one text.
+/// The result of a merge.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Merged {
-    /// Where both changed the same statement, mine stands in it.
+    /// The merged text. In a conflict, `mine` wins.
     pub(super) text: String,
-    /// The statements that both changed, by their first words.
+    /// The conflicting statements, identified by their first words.
     pub(super) both: Vec<String>,
 }
 
-/// What `mine` made of `base`, done to what `theirs` made of it.
+/// Applies the changes from `base` to `mine` on top of `theirs`.
 pub(super) fn merged(base: &str, mine: &str, theirs: &str) -> Merged {
     let [base, mine, theirs] = [base, mine, theirs].map(statements);
     let (mut out, mut both) = (IndexMap::new(), Vec::new());
@@ -25,7 +25,7 @@ pub(super) fn merged(base: &str, mine: &str, theirs: &str) -> Merged {
                 }
                 mine
             }
-            // Deleted here, and as it was there.
+            // Deleted in mine and unchanged in theirs.
             None if before == Some(theirs) => continue,
             None => {
                 if before.is_some() {
@@ -43,7 +43,7 @@ pub(super) fn merged(base: &str, mine: &str, theirs: &str) -> Merged {
             continue;
         }
         let before = base.get(key);
-        // It was deleted there, and nobody changed it here.
+        // Deleted in theirs and unchanged in mine.
         if before == Some(text) {
             continue;
         }
@@ -59,7 +59,8 @@ pub(super) fn merged(base: &str, mine: &str, theirs: &str) -> Merged {
     }
 }
 
-/// Each with the lines that belong to it, by its first two words: of what kind it is, and its name.
+/// Splits a text into statements with their continuation lines, keyed by their first two words:
+/// kind and name.
 fn statements(text: &str) -> IndexMap<String, String> {
     let mut all: IndexMap<String, String> = IndexMap::new();
     let mut goes_on = false;
@@ -90,7 +91,7 @@ mod tests {
         "node 1: h1\nprimitive a Dummy \\\n\tparams x=1\nprimitive b Dummy\nprimitive c Dummy\n";
 
     #[test]
-    fn each_change_is_in_it() {
+    fn merge_contains_both_changes() {
         let mine = BASE.replace("x=1", "x=2") + "primitive mine Dummy\n";
         let theirs = BASE.replace("primitive b Dummy\n", "primitive theirs Dummy\n");
         let merged = merged(BASE, &mine, &theirs);
@@ -102,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_both_changed_is_named_and_mine_stays() {
+    fn conflict_is_reported_and_mine_wins() {
         let (mine, theirs) = (BASE.replace("x=1", "x=2"), BASE.replace("x=1", "x=3"));
         let merged = merged(BASE, &mine, &theirs);
         assert_eq!(merged.text, mine);
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_deleted_and_the_other_changed_stays() {
+    fn statement_deleted_on_one_side_and_changed_on_the_other_is_kept() {
         let (without, changed) = (
             BASE.replace("primitive c Dummy\n", ""),
             BASE.replace("c Dummy", "c Stateful"),

@@ -1,7 +1,9 @@
-//! The page: how the cluster is, for people with a browser. It is made of what `crm` says, by the same functions.
-//! Enters: requests from this machine; what its daemon answers.
-//! Leaves: HTML that is complete without a script, a word for each change, and the files that belong to it.
-//! May touch: the tools' socket, with the rights of who asks; the kernel's table of connections, to know who that is.
+//! The web UI. It shows the same information as `crm`, computed by the same functions.
+//!
+//! Inputs: HTTP requests; responses from the local daemon.
+//! Outputs: HTML that works without JavaScript, change notifications, and static assets.
+//! Side effects: uses the daemon's client socket with the user's permissions; reads the kernel's
+//! TCP table to identify local users.
 
 mod act;
 mod balanced;
@@ -61,12 +63,12 @@ use held::Now;
 use may::Deed;
 use parts::{answer, crm, decoded, told};
 
-/// What the overview waits for a forecast; it is renewed when that is there.
+/// How long the overview waits for a forecast; it refreshes when the forecast is ready.
 const GLANCE: Duration = Duration::from_millis(300);
-/// What who asked for nothing else waits.
+/// How long the forecast view waits for a forecast.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// What can be looked at.
+/// A view of the web UI.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum View {
     Overview,
@@ -75,25 +77,25 @@ enum View {
     Nodes,
     Node(String),
     Timeline,
-    /// One incident, to be sent to somebody.
+    /// Export of one incident.
     Report(report::Form),
     Configuration,
     Change(u64),
     WhatIf,
-    /// Other clusters, for who has several.
+    /// The multi-cluster overview.
     Clusters,
-    /// The answer alone, for another cluster's page.
+    /// Only the status summary, for another cluster's overview.
     Answer,
-    /// Something is done.
+    /// An action on a resource, node or change.
     Act(Act),
-    /// The change that waits to be confirmed.
+    /// Confirmation or rollback of the unconfirmed change.
     Trial,
-    /// Nothing is there.
+    /// An unknown path.
     Nothing,
 }
 
 impl View {
-    /// What is at an address.
+    /// Returns the view at a path.
     fn at(path: &str) -> Self {
         let names: Option<Vec<String>> = path.split('/').skip(1).map(decoded).collect();
         let names = names.unwrap_or_default();
@@ -129,12 +131,12 @@ impl View {
         Act::at(whom, word).map_or(Self::Nothing, Self::Act)
     }
 
-    /// Whether there is something to fill in, of which it can be said before what it would do.
+    /// Returns whether the view is a form with a preview.
     fn is_form(&self) -> bool {
         matches!(self, Self::Act(_) | Self::Configuration)
     }
 
-    /// The right that it takes to do what is sent there.
+    /// Returns the permission needed to submit this view's form.
     fn needs(&self) -> Option<Deed> {
         match self {
             Self::Act(act) => Some(act.verb.needs()),
@@ -144,7 +146,7 @@ impl View {
         }
     }
 
-    /// How long a forecast is waited for; none where it is not shown.
+    /// Returns how long to wait for a forecast, or `None` if the view shows none.
     fn foresees(&self) -> Option<Duration> {
         match self {
             Self::Overview | Self::Answer => Some(GLANCE),
@@ -154,9 +156,9 @@ impl View {
         }
     }
 
-    /// What there is to see, or what came of what somebody sent.
+    /// Renders the view, or executes the submitted form.
     fn reply(&self, now: &mut Now, sent: &Sent) -> Result<Reply, Failure> {
-        // No button led here.
+        // The UI offers no button for this request.
         if sent.does
             && let Some(deed) = self.needs()
             && let Err(why) = now.has_right(deed)
@@ -200,7 +202,7 @@ impl View {
     }
 }
 
-/// What all pages are made from.
+/// State shared by all page handlers.
 struct Site {
     metrics: Arc<Mutex<Metrics>>,
     foreseen: Foreseen,
@@ -208,7 +210,7 @@ struct Site {
     socket: PathBuf,
 }
 
-/// All addresses of the page.
+/// Builds the router for the web UI.
 pub(super) fn routes(
     metrics: &Arc<Mutex<Metrics>>,
     pages: &Arc<Pages>,
@@ -229,21 +231,21 @@ pub(super) fn routes(
         .with_state(site)
 }
 
-/// What belongs to the page, where nothing else of it is.
+/// Builds a router with only the static assets and the language switch.
 pub(super) fn assets_alone() -> Router {
     Router::new()
         .route("/assets/{digest}/{name}", get(assets))
         .route(tongue::PATH, get(tongue::choose))
 }
 
-/// Other clusters, on a machine that belongs to none.
+/// Renders the multi-cluster overview on a host that belongs to no cluster.
 pub(super) fn clusters_alone(visit: &Visit, all: &[Cluster]) -> Response {
     let mut content = clusters::content(visit.say, all);
     content.alone = true;
     answered(StatusCode::OK, visit, None, content)
 }
 
-/// One view, or what came of a form, or why there is neither.
+/// Handles a page request or form submission.
 async fn show(State(site): State<Arc<Site>>, visit: Visit, request: Request) -> Response {
     let is_sent = request.method() == Method::POST;
     let refused = match is_sent {
@@ -253,7 +255,7 @@ async fn show(State(site): State<Arc<Site>>, visit: Visit, request: Request) -> 
     if let Err(refusal) = refused {
         return refusal.into_response();
     }
-    // Below the address of a form is `plan`, where it is only looked at.
+    // A form's path plus `/plan` is its preview.
     let above = visit.path.strip_suffix("/plan").map(View::at);
     let above = above.filter(View::is_form);
     let plans = above.is_some();
@@ -318,7 +320,7 @@ async fn show(State(site): State<Arc<Site>>, visit: Visit, request: Request) -> 
     })
 }
 
-/// A failure of what `crm` would have done, in its words.
+/// Renders a failure with the same wording as `crm`.
 fn failed(failure: &Failure) -> (StatusCode, Content) {
     let status = match failure.exit {
         CrmExit::NO_SUCH | CrmExit::NO_HOST => StatusCode::NOT_FOUND,
@@ -350,7 +352,7 @@ fn unsure(sentence: &str, reason: &Markup) -> Content {
     Content::new(sentence.to_owned(), body)
 }
 
-/// The daemon does not answer: that is red, and what it said last is not shown.
+/// Renders the alert for an unresponsive daemon, without any stale data.
 fn gone(say: Tongue, why: &str) -> Content {
     let reason = html! {
         p { (say.no_answer_means()) }

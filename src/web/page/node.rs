@@ -1,4 +1,4 @@
-//! Nodes: is each well, what runs there, and what makes sure that it is off when it is lost.
+//! Node pages: each node's state, its resources, and how it is fenced when lost.
 
 use maud::html;
 use serde_json::Value;
@@ -14,12 +14,12 @@ use crate::cli::analysis::explain::{Asked, node::explain};
 use crate::cli::failure::Failure;
 use crate::cli::show;
 
-/// So many things that happened there.
+/// Maximum number of events shown.
 const EVENTS: usize = 30;
-/// So many resources of each kind.
+/// Maximum number of resources per table.
 const RESOURCES: usize = 50;
 
-/// The list.
+/// Renders the node list.
 pub(super) fn all(now: &Now) -> Content {
     let (say, nodes_of) = (now.say, &now.board.nodes);
     let bad: Vec<String> = nodes_of
@@ -35,7 +35,7 @@ pub(super) fn all(now: &Now) -> Content {
     Content::new(sentence, body)
 }
 
-/// One of them.
+/// Renders the page of one node.
 pub(super) fn one(now: &mut Now, name: &str) -> Result<Content, Failure> {
     let say = now.say;
     let asked = Asked::present(&mut now.access)?;

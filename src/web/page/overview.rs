@@ -1,4 +1,4 @@
-//! The overview: is everything running, and what happens if one machine dies now?
+//! The overview: whether all services are running, and what would happen if a node failed now.
 
 use std::collections::BTreeSet;
 
@@ -16,13 +16,14 @@ use crate::cli::analysis::forecast::Verdict;
 use crate::cli::analysis::trouble::Trouble;
 use crate::web::tongue::Tongue;
 
-/// More are on a view of their own: this one is fetched whole at each change.
+/// Maximum number of services shown. The rest are on their own view, since this one is reloaded on
+/// every change.
 const SERVICES: usize = 30;
 const EVENTS: usize = 8;
-/// So many names are in the answer.
+/// Maximum number of names in the headline.
 const NAMED: usize = 3;
 
-/// The view.
+/// Renders the view.
 pub(super) fn content(now: &mut Now) -> Content {
     let events = recorded(&mut now.access);
     let (say, board, quorate) = (now.say, &now.board, now.status().quorate);
@@ -50,7 +51,7 @@ pub(super) fn content(now: &mut Now) -> Content {
     content
 }
 
-/// The answer.
+/// The overview's headline.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Said {
     pub(super) face: Face,
@@ -59,7 +60,7 @@ pub(super) struct Said {
     pub(super) down: usize,
 }
 
-/// The worst that is true.
+/// Returns the headline for the most severe current condition.
 pub(super) fn said(
     say: Tongue,
     board: &Board,
@@ -182,9 +183,9 @@ pub(super) fn said(
     said(mood.into(), sentence, reason, 0)
 }
 
-/// What is red, with the next step beside it; nothing where nothing is.
+/// Renders the current problems with their next steps; empty if there are none.
 fn needs(say: Tongue, troubles: &[Trouble], quorate: bool) -> Markup {
-    // What this node stopped because it is cut off comes back by itself.
+    // Resources that this node stopped for lack of quorum recover automatically.
     let counts = |it: &&Trouble| quorate || !it.what.starts_with("resource ");
     let troubles: Vec<&Trouble> = troubles.iter().filter(counts).collect();
     let about = |what: &str| match what.split_once(' ') {
@@ -198,7 +199,7 @@ fn needs(say: Tongue, troubles: &[Trouble], quorate: bool) -> Markup {
                 li.bad {
                     (sign("bad"))
                     h3 { (about(&it.what)) }
-                    // A sentence begins with a name, which stays as it is.
+                    // A full sentence starts with a name, which must not be capitalized.
                     p { @if it.is_sentence { (crm(&format!("{}.", it.why))) } @else { (crm(&format!("{}.", capital(&it.why)))) } }
                     p { (say.look_further()) " " span lang="en" { (advised(&it.look)) } }
                 }
@@ -210,7 +211,7 @@ fn needs(say: Tongue, troubles: &[Trouble], quorate: bool) -> Markup {
     }
 }
 
-/// Nodes, and what it does there.
+/// Renders the nodes on which a resource runs, with its role on each.
 pub(super) fn places(say: Tongue, row: &Row) -> Markup {
     html! {
         @for (at, (place, does)) in row.on.iter().enumerate() {
@@ -264,7 +265,7 @@ fn services(say: Tongue, board: &Board) -> Markup {
     )
 }
 
-/// What each node is, and what ends it before others take over.
+/// Renders each node's state and its fencing mechanism.
 pub(super) fn nodes(say: Tongue, board: &Board) -> Markup {
     let there = board.nodes.iter().filter(|it| it.mood != Mood::Bad).count();
     let (votes, all) = board.votes;

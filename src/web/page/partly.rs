@@ -1,5 +1,5 @@
-//! The cluster for whom access lists show a part of it. What follows from all of it, as plans, reasons and forecasts do, would tell
-//! of the rest, or be wrong: it is left out, and the page says so.
+//! Views for users whose ACLs allow reading only part of the CIB. Plans, explanations and forecasts
+//! depend on the whole CIB and would leak the rest or be wrong, so they are omitted with a notice.
 
 use std::collections::BTreeSet;
 
@@ -21,10 +21,10 @@ use crate::terms::CrmExit;
 use crate::web::tongue::Tongue;
 use crate::xml::Element;
 
-/// So many things that agents did.
+/// Maximum number of operations shown.
 const EVENTS: usize = 20;
 
-/// One view of that part.
+/// Renders one view of the readable part.
 pub(super) fn reply(now: &Now, part: &Cib, view: &View) -> Result<Reply, Failure> {
     let seen = Part {
         say: now.say,
@@ -59,7 +59,8 @@ impl Part<'_> {
         resources.is_some_and(|all| all.find_id(id).is_some())
     }
 
-    /// Whether all that is recorded of these resources may be read, too. Of a part something else would follow.
+    /// Returns whether all status records of these resources are readable too. Partial records
+    /// would give a wrong state.
     fn knows(&self, ids: &BTreeSet<String>) -> bool {
         let all = |cib: &Cib| {
             let records = cib.root().descendants();
@@ -221,7 +222,7 @@ impl Part<'_> {
     }
 }
 
-/// What is hidden and what is not there are answered alike.
+/// Returns the same error for hidden and nonexistent objects.
 fn nothing(what: &str, id: &str) -> Failure {
     let text = format!("there is no {what} {id:?} that you may see");
     Failure::new(CrmExit::NO_SUCH, text)

@@ -1,4 +1,5 @@
-//! What returns on all views: signs, names, times, tiles. Whatever users wrote comes in as text and stays it.
+//! UI components shared by all views: icons, names, times and tiles. User-supplied text is always
+//! escaped.
 
 use maud::{Markup, Render, html};
 
@@ -7,25 +8,26 @@ use crate::cli::analysis::events::Event;
 use crate::terms::DateTime;
 use crate::web::tongue::Tongue;
 
-/// A name that is longer is folded.
+/// Length above which a name may wrap.
 const LONG: usize = 20;
 
-/// How something looks: a sign, and a colour.
+/// A status style: icon and colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Face {
-    /// The name of both.
+    /// The name of both the icon and the CSS class.
     pub(super) word: &'static str,
-    /// Red as a whole: only when a service is down, nothing can be decided, or the daemon is gone.
+    /// Whether the whole banner is red: only when a service is down, quorum is lost or the daemon
+    /// is down.
     pub(super) lit: bool,
 }
 
 impl Face {
-    /// Red as a whole.
+    /// The all-red alert style.
     pub(super) const LIT: Face = Face {
         word: "bad",
         lit: true,
     };
-    /// Nobody here can know it.
+    /// The style for an unknown state.
     pub(super) const UNSURE: Face = Face {
         word: "unsure",
         lit: false,
@@ -45,34 +47,34 @@ impl From<Mood> for Face {
     }
 }
 
-/// One of the icons.
+/// Renders an icon.
 pub(super) fn sign(kind: &str) -> Markup {
     html! { svg.sign aria-hidden="true" { use href=(format!("#i-{kind}")) {} } }
 }
 
-/// A sign and always a word.
+/// Renders a status icon, always with a text label.
 pub(super) fn state(mood: Mood, words: impl Render) -> Markup {
     let word = Face::from(mood).word;
     html! { span class=(format!("state {word}")) { (sign(word)) span { (words) } } }
 }
 
-/// It keeps its direction to itself.
+/// Renders a name with its text direction isolated.
 pub(super) fn name(text: &str) -> Markup {
     let is_long = text.chars().count() > LONG;
     html! { bdi class=[is_long.then_some("long")] { (text) } }
 }
 
-/// A resource.
+/// Renders a link to a resource.
 pub(super) fn rsc(id: &str) -> Markup {
     html! { a href=(format!("/resources/{}", encoded(id))) { (name(id)) } }
 }
 
-/// A node.
+/// Renders a link to a node.
 pub(super) fn node(id: &str) -> Markup {
     html! { a href=(format!("/nodes/{}", encoded(id))) { (name(id)) } }
 }
 
-/// All but plain letters and digits is written by its bytes.
+/// Percent-encodes everything except ASCII letters, digits, `-`, `_` and `~`.
 pub(super) fn encoded(text: &str) -> String {
     let mut out = String::new();
     for byte in text.bytes() {
@@ -80,14 +82,14 @@ pub(super) fn encoded(text: &str) -> String {
             b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'~' => {
                 out.push(char::from(byte));
             }
-            // A name of dots alone would lead elsewhere.
+            // This includes dots, since `.` and `..` would change the path.
             other => out.push_str(&format!("%{other:02X}")),
         }
     }
     out
 }
 
-/// The same read back; nothing if it is no text.
+/// Decodes percent-encoded text. Returns `None` if it is invalid.
 pub(super) fn decoded(text: &str) -> Option<String> {
     let mut bytes = text.bytes();
     let mut out = Vec::new();
@@ -103,12 +105,12 @@ pub(super) fn decoded(text: &str) -> Option<String> {
     String::from_utf8(out).ok()
 }
 
-/// A line for a shell: one click selects it.
+/// Renders a shell command that one click selects.
 pub(super) fn cmd(text: &str) -> Markup {
     html! { code.cmd { (text) } }
 }
 
-/// A sentence of `crm`, where commands stand between backticks.
+/// Renders a message in which commands are enclosed in backticks.
 pub(super) fn told(text: &str) -> Markup {
     let parts: Vec<&str> = text.split('`').collect();
     let last = parts.len() - 1;
@@ -119,22 +121,22 @@ pub(super) fn told(text: &str) -> Markup {
     }
 }
 
-/// The same, where the page speaks another language: `crm` speaks English.
+/// Renders a `crm` message, marked as English whatever the UI language.
 pub(super) fn crm(text: &str) -> Markup {
     html! { span lang="en" { (told(text)) } }
 }
 
-/// A few words, and whose they are.
+/// A text and its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Words {
-    /// The page's.
+    /// A localized UI string.
     Own(String),
-    /// Those of `crm`.
+    /// An English message from `crm`.
     Crm(String),
 }
 
 impl Words {
-    /// Without saying whose.
+    /// Returns the plain text.
     pub(super) fn text(&self) -> &str {
         match self {
             Self::Own(text) | Self::Crm(text) => text,
@@ -151,7 +153,7 @@ impl Render for Words {
     }
 }
 
-/// What a trouble advises: commands, and words between them.
+/// Renders a problem's hint, with its `crm` commands as code.
 pub(super) fn advised(text: &str) -> Markup {
     const BEGIN: &str = "crm ";
     let mut pieces = text.split(BEGIN);
@@ -165,12 +167,12 @@ pub(super) fn advised(text: &str) -> Markup {
     }
 }
 
-/// As browsers read it.
+/// Formats a time for the HTML `datetime` attribute.
 pub(super) fn utc(time_s: i64) -> String {
     DateTime::from_epoch(time_s).to_string().replace(' ', "T")
 }
 
-/// A time in UTC; the script writes that of the device. `show` says how much of it.
+/// Renders a time in UTC, which the script converts to local time. `show` selects the format.
 pub(super) fn time(time_s: i64, show: &str) -> Markup {
     let utc = utc(time_s);
     let text = match show {
@@ -182,7 +184,7 @@ pub(super) fn time(time_s: i64, show: &str) -> Markup {
     html! { time datetime=(utc) data-show=(show) { (text) " UTC" } }
 }
 
-/// The same, given in milliseconds.
+/// Renders a time given in milliseconds.
 pub(super) fn time_ms(time_ms: i64, show: &str) -> Markup {
     let (second, ms) = (time_ms.div_euclid(1000), time_ms.rem_euclid(1000));
     if show != "ms" {
@@ -194,7 +196,7 @@ pub(super) fn time_ms(time_ms: i64, show: &str) -> Markup {
     html! { time datetime=(format!("{whole}.{ms:03}Z")) data-show="ms" { (clock) "." (format!("{ms:03}")) " UTC" } }
 }
 
-/// The first thing that is read: what is asked here, answered in a sentence.
+/// Renders the page headline: a one-sentence summary with details.
 pub(super) fn answer(face: Face, sentence: impl Render, reason: &Markup) -> Markup {
     let word = face.word;
     let lit = if face.lit { " lit" } else { "" };
@@ -207,7 +209,7 @@ pub(super) fn answer(face: Face, sentence: impl Render, reason: &Markup) -> Mark
     }
 }
 
-/// A part of the board.
+/// Renders a titled tile.
 pub(super) fn tile(id: &str, title: &str, small: &str, body: &Markup) -> Markup {
     let head = format!("{id}-h");
     html! {
@@ -218,7 +220,7 @@ pub(super) fn tile(id: &str, title: &str, small: &str, body: &Markup) -> Markup 
     }
 }
 
-/// A button that sends its form, and the line that does the same; it is off where somebody may not.
+/// Renders a submit button with its equivalent command, disabled if the action is not allowed.
 pub(super) fn push(
     key: &str,
     value: &str,
@@ -231,17 +233,17 @@ pub(super) fn push(
     }
 }
 
-/// What can be done: a link to a page that shows first what it would lead to.
+/// Renders an action button, which links to the action's preview page.
 pub(super) fn action(text: &str, line: &str, path: &str) -> Markup {
     html! { a.button href=(path) data-dialog { (text) code { (line) } } }
 }
 
-/// Beside each other where there is room.
+/// Renders two columns, side by side if there is room.
 pub(super) fn cols(left: &Markup, right: &Markup) -> Markup {
     html! { div.cols { div.col { (left) } div.col { (right) } } }
 }
 
-/// The newest first.
+/// Renders a list of events, which the caller passes newest first.
 pub(super) fn log<'e>(events: impl Iterator<Item = &'e Event>, show: &str) -> Markup {
     html! {
         ol.log {
@@ -257,7 +259,7 @@ pub(super) fn log<'e>(events: impl Iterator<Item = &'e Event>, show: &str) -> Ma
     }
 }
 
-/// Lines to copy to a shell, each with what it does.
+/// Renders a tile of shell commands with their descriptions.
 pub(super) fn lines(say: Tongue, id: &str, title: &str, all: &[(&str, &str)]) -> Markup {
     let body = html! {
         dl.facts { @for (what, line) in all { dt { (what) } dd { (cmd(line)) } } }

@@ -1,4 +1,4 @@
-//! What a change would lead to, before it is made; and making it, if it still leads to that.
+//! Previews a change, and commits it if its plan is still the same.
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -16,23 +16,23 @@ use crate::cli::failure::Failure;
 use crate::terms::CrmExit;
 use crate::web::tongue::Tongue;
 
-/// So many services are named in a sentence.
+/// Maximum number of services named in a sentence.
 const NAMED: usize = 4;
-/// What takes longer, such as a restart, goes on while somebody looks at it.
+/// How long to wait for a commit. A slower one, such as a restart, continues in the background.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Why nothing was done, on the page where it was asked for.
+/// A rejection, shown on the page that made the request.
 pub(super) struct Refused {
-    /// What programs are told.
+    /// The HTTP status.
     pub(super) status: StatusCode,
-    /// What is wrong.
+    /// The error message.
     pub(super) sentence: Words,
-    /// What to do about it.
+    /// The suggested next step.
     pub(super) help: Option<Words>,
 }
 
 impl Refused {
-    /// In the words of the page.
+    /// Creates a rejection with a localized message.
     pub(super) fn new(exit: CrmExit, sentence: impl Into<String>) -> Self {
         Self {
             status: status(exit),
@@ -41,7 +41,7 @@ impl Refused {
         }
     }
 
-    /// The same with its cure.
+    /// Adds a suggested next step.
     pub(super) fn cure(self, help: &str) -> Self {
         let help = Some(Words::Own(help.to_owned()));
         Self { help, ..self }
@@ -59,7 +59,8 @@ impl From<&Failure> for Refused {
     }
 }
 
-/// What a deed does to services, in a sentence that begins with it, and how bad that is.
+/// Returns the severity of an action's effect on services, and a sentence describing it that starts
+/// with `deed`.
 pub(super) fn effect(say: Tongue, deed: &Markup, plan: &Plan) -> (Mood, Markup) {
     let named = |all: &[&Interrupted]| {
         let names: Vec<String> = all.iter().map(|it| it.resource.clone()).collect();
@@ -86,7 +87,8 @@ pub(super) fn effect(say: Tongue, deed: &Markup, plan: &Plan) -> (Mood, Markup) 
     (Mood::Warn, sentence)
 }
 
-/// What is to be thought about, what is done, what is interrupted. It holds what has to come back with the form.
+/// Renders a plan's warnings, actions and interruptions, with the hidden fields that the form must
+/// send back.
 pub(super) fn shown(say: Tongue, plan: &Plan) -> Markup {
     html! {
         @if !plan.guard_rails.is_empty() {
@@ -138,7 +140,7 @@ fn interrupted(say: Tongue, it: &Interrupted) -> Markup {
     }
 }
 
-/// Lines of the configuration that differ, signs included.
+/// Renders a configuration diff, including the `+` and `-` signs.
 pub(super) fn difference(text: &str) -> Markup {
     html! {
         pre.diff tabindex="0" {
@@ -154,10 +156,10 @@ pub(super) fn difference(text: &str) -> Markup {
     }
 }
 
-/// What somebody saw before they said that it is to be done.
+/// Returns the plan that the user reviewed before submitting.
 ///
 /// # Errors
-/// Says what they left out.
+/// The plan was not reviewed, or a warning was not acknowledged.
 pub(super) fn agreed(say: Tongue, sent: &Sent) -> Result<Mark, Refused> {
     let shown = sent.get("shown").and_then(|it| it.split_once(' '));
     let Some((version, digest)) = shown else {
@@ -173,12 +175,12 @@ pub(super) fn agreed(say: Tongue, sent: &Sent) -> Result<Mark, Refused> {
     })
 }
 
-/// Makes a change with the rights of who looks at the page. None if it is still under way.
+/// Commits a change with the current user's permissions. Returns `None` if it is still in progress.
 pub(super) fn done(now: &Now, change: Change, terms: Terms) -> Result<Option<Committed>, Refusal> {
     let (reach, (told, hears)) = (now.reach.clone(), mpsc::channel());
     std::thread::spawn(move || {
         let done = commit(&mut *reach(), &change, &terms);
-        // Nobody waits for it any more; what came of it is on the page of what it was about.
+        // The request has timed out; the result appears on the affected object's page.
         if let Err(late) = told.send(done)
             && let Err(Refusal::Failed(failure)) = late.0
         {
@@ -191,12 +193,12 @@ pub(super) fn done(now: &Now, change: Change, terms: Terms) -> Result<Option<Com
     }
 }
 
-/// What programs are told of a refusal.
+/// Returns the HTTP status for a failure.
 pub(super) fn status_of(failure: &Failure) -> StatusCode {
     status(failure.exit)
 }
 
-/// The same by what `crm` would end with.
+/// Returns the HTTP status for a `crm` exit status.
 pub(super) fn status(exit: CrmExit) -> StatusCode {
     match exit {
         CrmExit::NO_SUCH | CrmExit::NO_HOST => StatusCode::NOT_FOUND,

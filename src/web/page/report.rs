@@ -1,4 +1,4 @@
-//! One incident by itself, as text for a letter to a customer, or as JSON for programs.
+//! Export of one incident, as text for a customer report or as JSON.
 
 use serde_json::{Value, json};
 
@@ -11,10 +11,11 @@ use crate::cli::failure::Failure;
 use crate::terms::CrmExit;
 use crate::web::tongue::Tongue;
 
-/// After a restart of this process only the second is known at which something began.
+/// Tolerance for matching a start time: after this process restarts, times are known only to the
+/// second.
 const ROUGH_MS: i64 = 1_000;
 
-/// As what it is wanted.
+/// The export format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     Text,
@@ -22,7 +23,7 @@ pub(super) enum Form {
 }
 
 impl Form {
-    /// By the end of the address.
+    /// Returns the format for a file name.
     pub(super) fn of(file: &str) -> Option<Self> {
         match file {
             "incident.txt" => Some(Self::Text),
@@ -32,7 +33,7 @@ impl Form {
     }
 }
 
-/// Where an incident is to be had in both forms.
+/// Returns an incident's export links in both formats.
 pub(super) fn addresses(say: Tongue, it: &Incident) -> [(&'static str, String); 2] {
     let at = |end: &str| format!("/timeline/incident.{end}?at={}", it.begins_ms());
     [
@@ -41,7 +42,7 @@ pub(super) fn addresses(say: Tongue, it: &Incident) -> [(&'static str, String); 
     ]
 }
 
-/// The one that began at the time that is asked for.
+/// Exports the incident that started at the requested time.
 pub(super) fn reply(now: &mut Now, sent: &Sent, form: Form) -> Result<Reply, Failure> {
     let at: Option<i64> = sent.get("at").and_then(|it| it.parse().ok());
     let at = at.ok_or_else(|| {
@@ -65,14 +66,14 @@ pub(super) fn reply(now: &mut Now, sent: &Sent, form: Form) -> Result<Reply, Fai
     })
 }
 
-/// `2026-12-24T03:12:49.280Z`
+/// Formats a timestamp such as `2026-12-24T03:12:49.280Z`.
 fn stamp(time_ms: i64) -> String {
     let second = utc(time_ms.div_euclid(1000));
     let whole = second.trim_end_matches('Z');
     format!("{whole}.{:03}Z", time_ms.rem_euclid(1000))
 }
 
-/// For programs, whatever language somebody reads.
+/// Returns the JSON name of an event kind, which is not localized.
 fn word(sort: Sort) -> &'static str {
     match sort {
         Sort::Change => "change",
@@ -162,7 +163,7 @@ mod tests {
     use crate::web::diary::{Note, What};
 
     #[test]
-    fn a_customer_can_read_it_and_a_program_too() {
+    fn exports_an_incident_as_text_and_json() {
         let at = 1_766_542_369_280;
         let note = |from: i64, until: i64, what: What| Note {
             from_ms: at + from,

@@ -1,4 +1,4 @@
-//! Resources: where each runs, why here and not there, and what its agents did.
+//! Resource pages: where each resource runs, why it was placed there, and its operations.
 
 use maud::{Markup, html};
 
@@ -21,10 +21,10 @@ use crate::cli::show::states::States;
 use crate::clock;
 use crate::web::tongue::Tongue;
 
-/// So many things that agents did.
+/// Maximum number of operations shown.
 const EVENTS: usize = 20;
 
-/// The list.
+/// Renders the resource list.
 pub(super) fn all(now: &Now) -> Content {
     let (say, rows) = (now.say, &now.board.resources);
     let row = |row: &Row, inner: bool| {
@@ -58,7 +58,7 @@ pub(super) fn all(now: &Now) -> Content {
     Content::new(sentence, body)
 }
 
-/// One of them.
+/// Renders the page of one resource.
 pub(super) fn one(now: &mut Now, id: &str) -> Result<Content, Failure> {
     let (say, cib) = (now.say, now.access.cib()?);
     let asked = Asked::present(&mut now.access)?;
@@ -66,7 +66,7 @@ pub(super) fn one(now: &mut Now, id: &str) -> Result<Content, Failure> {
         return Err(no_resource(cib.root(), id));
     };
     let facts = &asked.outcome.facts;
-    // An instance is shown with all others, a member of a group by itself.
+    // A clone instance is shown with its whole clone; a group member is shown alone.
     let top = facts.top_of(found);
     let found = match facts.rscs[top].group() {
         Some(_) => found,
@@ -134,7 +134,7 @@ pub(super) fn one(now: &mut Now, id: &str) -> Result<Content, Failure> {
     Ok(Content::new(sentence, body))
 }
 
-/// What becomes of it, and the reason.
+/// Splits an explanation into the outcome and its reason.
 fn headline(told: &str) -> (String, &str) {
     match told.split_once(": ") {
         Some((what, why)) if !what.contains('`') => (format!("{what}."), why),
@@ -145,7 +145,7 @@ fn headline(told: &str) -> (String, &str) {
     }
 }
 
-/// What makes sense now.
+/// Returns the actions that apply in the resource's current state.
 fn verbs(row: Option<&Row>, is_in_maintenance: bool, is_moved: bool) -> Vec<Verb> {
     let runs = row.is_some_and(|row| !row.on.is_empty());
     let mut verbs = match runs {
@@ -161,7 +161,7 @@ fn verbs(row: Option<&Row>, is_in_maintenance: bool, is_moved: bool) -> Vec<Verb
     verbs
 }
 
-/// What `move` and `ban` asked for, and by whom.
+/// Renders the active moves and bans with their authors.
 fn wished(say: Tongue, wishes: &[&Wish]) -> Markup {
     html! {
         @for wish in wishes {
@@ -181,7 +181,7 @@ fn wished(say: Tongue, wishes: &[&Wish]) -> Markup {
     }
 }
 
-/// What each node is worth.
+/// Renders the placement score of each node.
 fn table(say: Tongue, part: &str, candidates: &[Candidate], is_one_of_several: bool) -> Markup {
     html! {
         table {
@@ -204,7 +204,7 @@ fn table(say: Tongue, part: &str, candidates: &[Candidate], is_one_of_several: b
     }
 }
 
-/// What becomes of it, and of its members, with the loss of each node where it runs.
+/// Renders the forecast for the resource and its members if any node that it runs on is lost.
 fn if_lost(now: &Now, row: Option<&Row>, parts: &[&str]) -> Markup {
     let say = now.say;
     let Some(verdicts) = &now.verdicts else {

@@ -1,4 +1,4 @@
-//! Views of a CIB, without a daemon.
+//! Tests that render views from a CIB, without a daemon.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::web::daemon::Seen;
 use crate::web::tongue::Tongue;
 use crate::xml::Limits;
 
-/// What nobody should call anything.
+/// A hostile name, with markup and a bidirectional override.
 const ODD: &str = "<b>\"'&amp;\u{202e}gnp";
 
 fn op(rsc: &str, task: &str, rc: i32) -> String {
@@ -34,7 +34,7 @@ fn op(rsc: &str, task: &str, rc: i32) -> String {
     )
 }
 
-/// Two nodes; `web` runs on the first.
+/// Returns a CIB with two nodes; `web` runs on the first.
 fn cib(history: &str) -> Cib {
     let state = |id: u8, lrm: &str| {
         format!(
@@ -70,7 +70,7 @@ fn now(history: &str, quorate: bool) -> Now {
         measured,
         cib,
     };
-    // Nobody listens there.
+    // No daemon listens on this socket.
     let socket = Path::new("/nonexistent/socket");
     let caller = Caller::known(0, None, "haclient");
     let reach = Arc::new(|| on_behalf(socket.to_owned(), Pass::User(0)));
@@ -78,7 +78,7 @@ fn now(history: &str, quorate: bool) -> Now {
 }
 
 #[test]
-fn the_first_sentence_is_the_worst_that_is_true() {
+fn headline_reports_the_most_severe_condition() {
     for (history, quorate, expected, down) in [
         (
             op("web", "start", 0),
@@ -115,7 +115,7 @@ fn the_first_sentence_is_the_worst_that_is_true() {
 }
 
 #[test]
-fn every_view_is_there_and_text_of_users_stays_text() {
+fn views_render_and_escape_user_text() {
     for view in [View::Overview, View::Resources, View::Nodes, View::WhatIf] {
         let mut now = now(&op("web", "start", 1), true);
         let content = view.content(&mut now).expect("a view");
@@ -133,7 +133,7 @@ fn every_view_is_there_and_text_of_users_stays_text() {
 }
 
 #[test]
-fn what_is_not_there_is_said_as_crm_says_it() {
+fn unknown_resource_gives_the_same_error_as_crm() {
     let mut now = now("", true);
     let Err(failure) = View::Resource("wbe".into()).content(&mut now) else {
         panic!("there is no such resource");
@@ -149,7 +149,7 @@ fn what_is_not_there_is_said_as_crm_says_it() {
 }
 
 #[test]
-fn commands_can_be_copied() {
+fn commands_are_rendered_as_code() {
     let html =
         told("It failed. `crm resource cleanup web` ends that; a ` alone is one.").into_string();
     assert!(
@@ -163,7 +163,7 @@ fn commands_can_be_copied() {
 }
 
 #[test]
-fn every_name_has_an_address() {
+fn every_name_round_trips_through_a_url() {
     for name in [ODD, "a/b", ".", "..", "%41", "plan", "\u{e4}\u{1f600}"] {
         let path = format!("/resources/{}", encoded(name));
         assert_eq!(View::at(&path), View::Resource(name.to_owned()), "{path}");

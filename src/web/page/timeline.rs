@@ -1,5 +1,5 @@
-//! The timeline: what happened, without reading the logs of all machines. Each incident with what began it, what was decided, what was
-//! done and who had to wait.
+//! The timeline, which saves reading the logs of every node. It shows each incident with its
+//! trigger, decisions, actions and outages.
 
 use std::collections::BTreeSet;
 
@@ -21,18 +21,18 @@ use crate::terms::DateTime;
 use crate::web::diary::What;
 use crate::web::tongue::Tongue;
 
-/// Changes that are asked for.
+/// Number of configuration changes requested.
 const CHANGES: usize = 500;
-/// More are for `crm history log`.
+/// Maximum number of incidents shown; `crm history log` has more.
 const INCIDENTS: usize = 40;
-/// So much of one.
+/// Maximum number of events shown per incident.
 const MOMENTS: usize = 40;
-/// The axis of time has so many steps.
+/// Resolution of the time axis, in steps.
 const AXIS: i64 = 1_000;
 
-/// What of it is asked for.
+/// The timeline filter.
 struct Filter<'s> {
-    /// A group is also known by its members.
+    /// Objects to match; a group also matches its members.
     about: Vec<&'s str>,
     node: Option<&'s str>,
     by: Option<&'s str>,
@@ -58,7 +58,7 @@ impl Filter<'_> {
     }
 }
 
-/// The view.
+/// Renders the view.
 pub(super) fn content(now: &mut Now, sent: &Sent) -> Result<Content, Failure> {
     let say = now.say;
     let all = incidents(moments(now)?);
@@ -99,7 +99,7 @@ pub(super) fn content(now: &mut Now, sent: &Sent) -> Result<Content, Failure> {
     Ok(Content::new(title, body))
 }
 
-/// What this process saw, and what the cluster remembers beside that.
+/// Returns the events that this process observed, plus those that the cluster has recorded.
 pub(super) fn moments(now: &mut Now) -> Result<Vec<Moment>, Failure> {
     let say = now.say;
     let changes = entries(&mut now.access, AdminRequest::Log { last: CHANGES })?;
@@ -118,7 +118,7 @@ pub(super) fn moments(now: &mut Now) -> Result<Vec<Moment>, Failure> {
     Ok(all.chain(known.map(Moment::done)).collect())
 }
 
-/// How bad it is, in a few words and in a sentence.
+/// Returns the severity, page title and headline.
 fn headline(say: Tongue, shown: &[&Incident]) -> (Mood, String, Markup) {
     let Some(worst) = shown.iter().find(|it| it.failed()) else {
         let (mood, told) = match shown {
@@ -173,7 +173,7 @@ fn form(say: Tongue, board: &Board, sent: &Sent, people: &BTreeSet<&str>) -> Mar
 
 fn told_of(say: Tongue, it: &Incident) -> Markup {
     let (from, until) = (it.begins_ms(), it.until_ms());
-    // Where only seconds are known, an axis would lie.
+    // A time axis would mislead if times are known only to the second.
     let exact = it.moments.iter().filter(|it| !it.rough).count() > 1;
     let lasts = until - from;
     let second = |ms: i64| DateTime::from_epoch(ms).to_string().replace(' ', "T");
@@ -239,7 +239,7 @@ fn row(say: Tongue, it: &Moment, axis: Option<(i64, i64)>) -> Markup {
     }
 }
 
-/// When it was, on an axis that all of an incident share.
+/// Renders an event as a bar on the incident's time axis.
 fn bar(it: &Moment, from: i64, lasts: i64) -> Markup {
     let at = |ms: i64| (ms - from) * AXIS / lasts.max(1);
     let width = (at(it.until_ms) - at(it.from_ms)).max(AXIS / 100);

@@ -1,4 +1,4 @@
-//! The change that is taken back unless somebody keeps it: either can be said on every page.
+//! Confirmation or rollback of an unconfirmed change, which is offered on every page.
 
 use maud::html;
 
@@ -11,7 +11,7 @@ use crate::cli::change::end_trial;
 use crate::cli::failure::Failure;
 use crate::terms::CrmExit;
 
-/// What somebody said about it; then they see again what they saw before.
+/// Confirms or rolls back the change, then redirects to the previous page.
 pub(super) fn ended(now: &Now, sent: &Sent) -> Result<Reply, Failure> {
     let back = sent.get("back").filter(|path| is_ours(path));
     let back = back.unwrap_or("/").to_owned();
@@ -21,7 +21,7 @@ pub(super) fn ended(now: &Now, sent: &Sent) -> Result<Reply, Failure> {
             Some("revert") => false,
             _ => return Ok(refused(CrmExit::USAGE, now.say.keep_or_not())),
         };
-        // A page may be older than the change that waits now.
+        // The page may show an earlier change than the one that is pending now.
         let shown: Option<u64> = sent.get("change").and_then(|it| it.parse().ok());
         let waits = now.status().trial.as_ref().map(|it| it.number);
         if shown.is_some() && waits.is_some() && shown != waits {
@@ -38,7 +38,7 @@ fn refused(exit: CrmExit, sentence: &str) -> Reply {
     Reply::Page(status(exit), content)
 }
 
-/// Whether an address leads to this page: with two slashes it would lead to another machine.
+/// Returns whether this is a path on this site; a leading `//` would refer to another host.
 fn is_ours(path: &str) -> bool {
     path.starts_with('/')
         && !path.starts_with("//")

@@ -1,4 +1,5 @@
-//! A configuration that was sent while the daemon was gone: it comes back to who wrote it, with the reason, and can be sent again.
+//! Handles a configuration submitted while the daemon was down: the text is returned with the
+//! error, so that it can be submitted again.
 
 use maud::html;
 
@@ -8,7 +9,7 @@ use super::frame::Content;
 use super::parts::{Face, answer, crm, told};
 use crate::web::tongue::Tongue;
 
-/// The text again; none if there was none.
+/// Renders the submitted text again, or returns `None` if there was none.
 pub(super) fn content(say: Tongue, why: &str, sent: &Sent) -> Option<Content> {
     let written = Written {
         text: sent.text("text")?,

@@ -1,4 +1,4 @@
-//! What the loss of each node would do to each service: `crm drill --all-single-failures` as a table.
+//! The effect of each node's loss on each service: `crm drill --all-single-failures` as a table.
 
 use maud::{Markup, html};
 
@@ -9,7 +9,7 @@ use crate::cli::analysis::board::Mood;
 use crate::cli::analysis::forecast::{Fate, Verdict};
 use crate::web::tongue::Tongue;
 
-/// The view.
+/// Renders the view.
 pub(super) fn content(now: &Now) -> Content {
     let say = now.say;
     let shell = [
@@ -75,7 +75,7 @@ pub(super) fn content(now: &Now) -> Content {
     Content::new(sentence, body)
 }
 
-/// What becomes of a resource.
+/// Describes the predicted outcome for a resource.
 pub(super) fn becomes(say: Tongue, fate: &Fate) -> Markup {
     let told = match fate {
         Fate::Stays => say.survives().to_owned(),
@@ -88,7 +88,7 @@ pub(super) fn becomes(say: Tongue, fate: &Fate) -> Markup {
     html! { (told) }
 }
 
-/// For how long it is away, behind that.
+/// Renders the predicted downtime, as a suffix to the outcome.
 pub(super) fn away(say: Tongue, verdict: &Verdict, rsc: &str) -> Markup {
     let found = verdict.interruptions.iter().find(|it| it.rsc == rsc);
     let told = found.and_then(|it| say.away(it));

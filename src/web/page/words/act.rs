@@ -1,4 +1,4 @@
-//! What can be done to a resource, to a node, or with an earlier configuration.
+//! UI strings for actions on a resource, a node or an earlier configuration.
 
 use maud::Markup;
 
@@ -6,7 +6,7 @@ use crate::web::page::act::Verb;
 use crate::web::tongue::texts;
 
 texts! {
-    /// On the button that leads to the page where it can be done.
+    /// Label of the button that opens the action's preview.
     verb(verb: Verb) {
         en { verb:
             Verb::Move => "Move",
@@ -54,7 +54,7 @@ texts! {
             Verb::Rollback => "恢复到此配置",
         }
     }
-    /// On the button that does it.
+    /// Label of the button that executes the action.
     do_it(verb: Verb) {
         en { verb:
             Verb::Move => "Move it",
@@ -102,7 +102,7 @@ texts! {
             Verb::Rollback => "恢复",
         }
     }
-    /// What somebody thinks of doing, as the subject of a sentence that says what it would lead to.
+    /// The action as the subject of the preview sentence.
     doing(verb: Verb, whom: &Markup) -> Markup {
         en { verb:
             Verb::Move => "Moving {whom}",

@@ -1,4 +1,4 @@
-//! Real servers behind a virtual one, and VRRP.
+//! UI strings for virtual servers and VRRP.
 
 use maud::Markup;
 

@@ -1,10 +1,10 @@
-//! What resources and nodes do, in a few words.
+//! UI strings for resource and node states.
 
 use crate::cli::analysis::board::{Make, Part, Place, State};
 use crate::web::tongue::{Tongue, texts};
 
 texts! {
-    /// What a resource does, behind its name.
+    /// A resource's state, worded to follow its name.
     does(state: &State) {
         en { state:
             State::Unknown => "not known",
@@ -69,7 +69,7 @@ texts! {
             Make::Bundle => "容器包",
         }
     }
-    /// What a node does.
+    /// A node's state.
     fares(place: Place) {
         en { place:
             Place::Lost => "lost, not proven to be off",
@@ -110,7 +110,7 @@ texts! {
 }
 
 impl Tongue {
-    /// What a resource does on a node, where that is not the same everywhere.
+    /// Returns a resource's role on a node, if the role differs between nodes.
     pub(in crate::web) fn part(self, part: Part) -> Option<&'static str> {
         match part {
             Part::Same => None,

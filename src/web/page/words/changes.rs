@@ -1,4 +1,4 @@
-//! Changes of the configuration.
+//! UI strings for the configuration history.
 
 use maud::Markup;
 

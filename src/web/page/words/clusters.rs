@@ -1,4 +1,4 @@
-//! Several clusters at a glance.
+//! UI strings for the multi-cluster overview.
 
 use maud::Markup;
 

@@ -1,4 +1,4 @@
-//! The configuration as a text that can be changed.
+//! UI strings for the configuration editor.
 
 use maud::Markup;
 

@@ -1,4 +1,4 @@
-//! What is around each view.
+//! UI strings for the layout around each view.
 
 use maud::Markup;
 
@@ -40,7 +40,7 @@ texts! {
     metrics_for_programs { en "Metrics for programs" de "Metriken für Programme" zh "供程序使用的指标" }
     language { en "Language" de "Sprache" zh "语言" }
 
-    // What the script writes puts a time in place of {}.
+    // In these strings, the script replaces `{}` with a time.
     live { en "live" de "aktuell" zh "实时" }
     late { en "last heard {} ago" de "zuletzt vor {} gehört" zh "{}前收到消息" }
     old { en "old: {}" de "veraltet: {}" zh "已过时：{}" }

@@ -1,4 +1,4 @@
-//! Logging in and out.
+//! UI strings for login and logout.
 
 use maud::Markup;
 

@@ -1,9 +1,11 @@
-//! What the page says, in all its languages: a table for each view. How to add a text stands in `web/tongue.rs`.
-//! Enters: names and numbers that belong into a text.
-//! Leaves: the text.
-//! May touch: nothing.
+//! UI strings in all languages, with one table per view. See `web/tongue.rs` for how to add one.
 //!
-//! Words that one types, such as `standby`, stay as they are; so does what `crm` says, which is marked as English (`parts::crm`).
+//! Inputs: names and numbers for the placeholders.
+//! Outputs: the localized text.
+//! Side effects: none.
+//!
+//! Keywords that users type, such as `standby`, are not translated. Neither are `crm` messages,
+//! which are marked as English (`parts::crm`).
 
 mod act;
 mod balanced;

@@ -1,4 +1,4 @@
-//! Nodes, and each of them.
+//! UI strings for the node pages.
 
 use crate::web::tongue::texts;
 

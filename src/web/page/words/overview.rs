@@ -1,4 +1,4 @@
-//! The answer of the overview, and what stands below it.
+//! UI strings for the overview.
 
 use maud::Markup;
 
@@ -9,9 +9,9 @@ use crate::web::tongue::{Tongue, texts};
 #[derive(Debug, Clone, Copy)]
 pub(in crate::web) enum Stopped<'s> {
     One(&'s str),
-    /// A row of names.
+    /// A list of names.
     Some(&'s str),
-    /// So many, without their names.
+    /// Only the number of services.
     Many(usize),
     All,
 }
@@ -48,7 +48,7 @@ texts! {
         de "Alle {count} Dienste laufen."
         zh "全部 {count} 个服务运行中。"
     }
-    /// The answer where something is not quite as it should be.
+    /// The headline for a service in a warning state.
     service_does(service: &str, does: &str) { en "{service} {does}." de "{service} {does}." zh "{service} {does}。" }
     being_worked_out {
         en "What the next loss would do is being worked out."
@@ -56,7 +56,7 @@ texts! {
         zh "正在推演下一次故障的影响。"
     }
 
-    /// Which machine would have to fail, in [`Tongue::if_it_fails`].
+    /// The node that would have to fail, for [`Tongue::if_it_fails`].
     machine_named(node: &str) { en "{node}" de "{node}" zh " {node} " }
     one_more_machine { en "one more machine" de "ein weiterer Knoten" zh "再有一个节点" }
     one_of_machines(count: usize) {
@@ -180,7 +180,7 @@ texts! {
 }
 
 impl Tongue {
-    /// A service, and what is not quite as it should be with it.
+    /// Returns the headline for a service and its warning state.
     pub(in crate::web) fn told_of(self, service: &str, state: &State) -> String {
         self.service_does(service, &self.does(state))
     }

@@ -1,4 +1,4 @@
-//! Numbers and lists, and texts that return on several views.
+//! Formatting of numbers and lists, and UI strings shared by several views.
 
 use crate::terms::span;
 use crate::web::tongue::{Tongue, texts};
@@ -9,9 +9,9 @@ texts! {
     state { en "State" de "Zustand" zh "状态" }
     runs_on { en "On" de "Auf" zh "所在节点" }
     what_changes { en "What changes" de "Was sich ändert" zh "更改内容" }
-    /// A row of names ends with two of them.
+    /// Joins the last two names of a list.
     two(one: &str, other: &str) { en "{one} and {other}" de "{one} und {other}" zh "{one} 和 {other}" }
-    /// How many more there are than are shown.
+    /// The number of items that are not shown.
     and_more(count: usize) {
         en "And {count} more."
         de { count: 1 => "Und ein weiterer Eintrag.", _ => "Und {count} weitere." }
@@ -20,7 +20,7 @@ texts! {
 }
 
 impl Tongue {
-    /// Two sentences after one another.
+    /// Joins two sentences.
     pub(in crate::web) fn then(self, one: &str, next: &str) -> String {
         let gap = match self {
             Self::En | Self::De => " ",
@@ -29,7 +29,7 @@ impl Tongue {
         format!("{one}{gap}{next}")
     }
 
-    /// What stands between things in a row.
+    /// Returns the list separator.
     pub(in crate::web) fn comma(self) -> &'static str {
         match self {
             Self::En | Self::De => ", ",
@@ -37,7 +37,7 @@ impl Tongue {
         }
     }
 
-    /// `a, b and c`
+    /// Formats a list as `a, b and c`.
     pub(in crate::web) fn names(self, names: &[String]) -> String {
         match names {
             [] => String::new(),
@@ -46,7 +46,7 @@ impl Tongue {
         }
     }
 
-    /// How long something took, as people say it.
+    /// Formats a duration for display.
     pub(in crate::web) fn lasts(self, ms: u64) -> String {
         match ms {
             0..1_000 => format!("{ms}\u{a0}ms"),
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_rows_are_those_of_the_language() {
+    fn formats_numbers_and_lists_per_language() {
         let told = |say: Tongue| {
             let names = ["a", "b", "c"].map(str::to_owned);
             (say.names(&names), say.lasts(1_540), say.and_more(1))

@@ -1,11 +1,11 @@
-//! What a change would lead to.
+//! UI strings for the preview of a change.
 
 use maud::Markup;
 
 use crate::web::tongue::texts;
 
 texts! {
-    /// A change of the configuration, where it stands for what somebody thinks of doing.
+    /// The subject of the preview sentence for a configuration change.
     this { en "This" de "Das" zh "此更改" }
 
     changes_nothing(deed: &Markup) -> Markup { en "{deed} changes nothing." de "{deed} ändert nichts." zh "{deed}不会改变任何内容。" }

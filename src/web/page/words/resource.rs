@@ -1,4 +1,4 @@
-//! Resources, and each of them.
+//! UI strings for the resource pages.
 
 use maud::Markup;
 

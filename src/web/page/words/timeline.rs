@@ -1,4 +1,4 @@
-//! What happened.
+//! UI strings for the timeline.
 
 use maud::Markup;
 

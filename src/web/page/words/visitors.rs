@@ -1,4 +1,4 @@
-//! What somebody may do and see, and what becomes of what they wrote.
+//! UI strings for permissions, restricted views, failed submissions and incident export.
 
 use maud::Markup;
 
@@ -85,7 +85,7 @@ texts! {
         de "Zuerst erscheint, was es bewirken würde."
         zh "会先显示其影响。"
     }
-    /// The script says so when nothing comes back.
+    /// Shown by the script when a submission gets no response.
     not_sent {
         en "Nobody answers, and nothing is known to be changed. What you wrote is still here: send it again when the page is live."
         de "Niemand antwortet; ob etwas geändert wurde, ist nicht bekannt. Der Text steht noch hier: noch einmal senden, sobald die Seite aktuell ist."

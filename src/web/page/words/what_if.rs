@@ -1,4 +1,4 @@
-//! What the loss of each node would do.
+//! UI strings for the node failure forecast.
 
 use maud::Markup;
 
@@ -84,7 +84,7 @@ texts! {
 }
 
 impl Tongue {
-    /// For how long something is away, if that can be said.
+    /// Returns the predicted downtime, if it can be estimated.
     pub(in crate::web) fn away(self, it: &Interruption) -> Option<String> {
         let told = match it.known {
             true => self.away_for(&span::readable(it.ms?)),
