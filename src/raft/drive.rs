@@ -110,12 +110,12 @@ pub(super) async fn name_a_hanging_disk(inner: Arc<Inner>) {
         let busy_ms = inner.log.disk().busy_ms(Mono::now());
         if busy_ms > patience_ms && hung_ms == 0 {
             tracing::error!(
-                "the disk below {} has not ended a write for {busy_ms} ms: until it does, this node neither leads nor answers \
-                 for what it should store; look at dmesg",
+                "a disk write in {} has been stalled for {busy_ms} ms: until it completes, this \
+                 node cannot lead or acknowledge log entries; check dmesg",
                 inner.config.dir.display()
             );
         } else if busy_ms <= patience_ms && hung_ms > 0 {
-            tracing::warn!("the disk works again; it had hung for at least {hung_ms} ms");
+            tracing::warn!("the disk has recovered after stalling for at least {hung_ms} ms");
             hung_ms = 0;
         }
         if busy_ms > patience_ms {
@@ -276,10 +276,10 @@ impl Inner {
     }
 
     async fn stand(&self) {
-        tracing::info!("node {} stands for election", self.me);
+        tracing::info!("node {} is starting an election", self.me);
         self.promise(self.me);
         if let Err(e) = self.core().trigger().elect().await {
-            tracing::warn!("failed to stand for election: {e}");
+            tracing::warn!("failed to start an election: {e}");
         }
     }
 
@@ -318,7 +318,7 @@ impl Inner {
             }
         }
         tracing::debug!(
-            "no majority would vote for node {}: {agreed:?} would",
+            "pre-vote for node {} got no majority; granted by {agreed:?}",
             self.me
         );
         false
@@ -363,7 +363,10 @@ impl Inner {
     pub(super) async fn step_down(self: Arc<Self>, to: Option<NodeId>) -> Result<(), Error> {
         let metrics = self.metrics();
         if metrics.state != ServerState::Leader {
-            return Err(Error::Refused(format!("node {} does not lead", self.me)));
+            return Err(Error::Refused(format!(
+                "node {} is not the leader",
+                self.me
+            )));
         }
         let to = match to {
             Some(to) => to,
@@ -384,7 +387,7 @@ impl Inner {
         .await;
         if !matches!(asked, Ok(Reply::TakingOver)) {
             self.resigned_until.store(0, Ordering::Relaxed);
-            return Err(Error::Refused(format!("node {to} does not answer")));
+            return Err(Error::Refused(format!("node {to} is not responding")));
         }
         let mut metrics = self.core().metrics();
         let me = self.me;

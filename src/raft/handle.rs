@@ -530,7 +530,7 @@ pub(super) fn core_config(config: &Config) -> Result<openraft::Config, Error> {
         ..openraft::Config::default()
     };
     core.validate()
-        .map_err(|e| Error::Refused(format!("bad timing: {e}")))
+        .map_err(|e| Error::Refused(format!("invalid Raft timing: {e}")))
 }
 
 async fn initialized(core: &Core) -> Result<bool, Error> {
@@ -675,7 +675,7 @@ impl Inner {
         let claims = |vote: &super::types::Vote| vote.leader_id.voted_for == Some(from);
         if !self.two_node.open() && !matches!(message, Message::Hello(_) | Message::Speaks(_)) {
             return Reply::Refused(format!(
-                "node {} takes no part before it has met its peer",
+                "node {} is waiting for its peer and rejects Raft messages until then",
                 self.me
             ));
         }
@@ -716,11 +716,12 @@ impl Inner {
                 // Check first: openraft purges the log for a snapshot before it is validated.
                 if let Err(why) = super::snapshot::check(raw) {
                     if !self.refused_snapshot.swap(true, Ordering::Relaxed) {
-                        tracing::error!(
-                            "the snapshot that node {from} sends can't be taken: {why}"
-                        );
+                        tracing::error!("rejected the snapshot from node {from}: {why}");
                     }
-                    return Reply::Refused(format!("node {} can't take it: {why}", self.me));
+                    return Reply::Refused(format!(
+                        "node {} cannot install the snapshot: {why}",
+                        self.me
+                    ));
                 }
                 let snapshot = openraft::storage::Snapshot {
                     meta,
@@ -736,7 +737,7 @@ impl Inner {
                 }
             }
             Message::Append(_) | Message::Vote(_) | Message::Snapshot(..) => {
-                Reply::Refused(format!("node {from} speaks in another node's name"))
+                Reply::Refused(format!("node {from} sent a message with another node's id"))
             }
             Message::WouldVote(mut question) => {
                 question.last = self.credited_log(question.last).await;

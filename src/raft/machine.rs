@@ -180,7 +180,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 EntryPayload::Normal(request) => {
                     if let Some(level) = request.beyond_us() {
                         let why = format!(
-                            "the cluster speaks level {level}, and this release up to {}: upgrade this node",
+                            "the cluster is at level {level}, but this release supports only up \
+                             to {}: upgrade this node",
                             Level::OURS
                         );
                         return Err(io(ErrorSubject::StateMachine, ErrorVerb::Write, &why));

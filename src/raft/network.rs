@@ -127,7 +127,7 @@ fn length(bytes: &[u8]) -> Result<(u32, &[u8]), String> {
 
 fn split(bytes: &[u8], length: u32) -> Result<(&[u8], &[u8]), String> {
     let parts = bytes.split_at_checked(length as usize);
-    parts.ok_or_else(|| "message shorter than it says".into())
+    parts.ok_or_else(|| "message shorter than its length prefix".into())
 }
 
 /// Sends a request to one node and decodes the reply.
@@ -279,7 +279,7 @@ impl Line {
             why: why.to_owned(),
         });
         let Some(long) = &mut self.long else {
-            return (Mono::now(), None, Err(lost("nothing is on its way")));
+            return (Mono::now(), None, Err(lost("no request is in flight")));
         };
         let beats = async {
             loop {
@@ -320,9 +320,11 @@ impl Line {
             AppendEntriesResponse::PartialSuccess(upto) => self.has = self.has.max(*upto),
             AppendEntriesResponse::Conflict if asked <= self.has => {
                 tracing::error!(
-                    "node {} lacks log entries that it had written before: its disk is an older one, as after the restore of \
-                     a machine's snapshot. They are sent again; what it alone had with a node that has failed since is lost: \
-                     look at `crm cib log` on another node, and never restore a member's disk, let it join anew",
+                    "node {} is missing log entries that it had acknowledged: its disk was rolled \
+                     back, for example by restoring a VM snapshot. The entries are being resent, \
+                     but any that were stored only there and on a node that has since failed are \
+                     lost: check `crm cib log` on another node. Never restore a member's disk; \
+                     join the node again instead",
                     self.to
                 );
                 self.has = None;
@@ -335,7 +337,7 @@ impl Line {
     fn odd(&self, reply: &Reply) -> NetworkError {
         let why = match reply {
             Reply::Refused(why) => format!("node {} refused: {why}", self.to),
-            _ => format!("node {} answered something else than was asked", self.to),
+            _ => format!("node {} sent an unexpected reply", self.to),
         };
         NetworkError::new(&AnyError::error(why))
     }
@@ -357,7 +359,9 @@ impl RaftNetwork<TypeConfig> for Line {
         // Stop sending while the disk is stalled, so that another node can lead.
         let busy_ms = self.log.disk().busy_ms(Mono::now());
         if busy_ms > self.patience_ms {
-            let why = format!("nothing is said to others: this node's disk hangs for {busy_ms} ms");
+            let why = format!(
+                "replication is suspended: this node's disk has been stalled for {busy_ms} ms"
+            );
             return Err(Unreachable::new(&AnyError::error(why)).into());
         }
         let (vote, before) = (rpc.vote, rpc.prev_log_id);
@@ -423,7 +427,7 @@ impl RaftNetwork<TypeConfig> for Line {
         _: RPCOption,
     ) -> Result<InstallSnapshotResponse<NodeId>, RpcError<openraft::error::InstallSnapshotError>>
     {
-        let why = "snapshots travel whole, in `full_snapshot`";
+        let why = "snapshots are sent in one piece by `full_snapshot`";
         Err(NetworkError::new(&AnyError::error(why)).into())
     }
 

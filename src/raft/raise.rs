@@ -114,11 +114,12 @@ impl Inner {
                 outcome: Outcome::Done(_),
                 ..
             }) => tracing::info!(
-                "all members were upgraded: the cluster's level is {} now, and an older release can't take part any more",
+                "the cluster's level is {} now: all members support it, and older releases can no \
+                 longer join",
                 self.state.borrow().level()
             ),
             Submitted::Answered(answer) => tracing::info!(
-                "the cluster's level stays: {}",
+                "cluster level not raised: {}",
                 answer.outcome.message().unwrap_or_default()
             ),
             // Leadership was lost; the new leader will retry.

@@ -236,7 +236,7 @@ pub(super) fn load(path: &Path) -> Result<Loaded, Error> {
             data.extend_from_slice(piece);
         }
         if data.len() != bytes {
-            let detail = format!("{} of {bytes} bytes are there", data.len());
+            let detail = format!("only {} of {bytes} bytes are present", data.len());
             return Err(damaged(path, "the snapshot", &detail));
         }
         contents.snapshot = Some((about, data));
@@ -244,7 +244,8 @@ pub(super) fn load(path: &Path) -> Result<Loaded, Error> {
     let covered = contents.snapshot.as_ref();
     if contents.purged > covered.and_then(|(about, _)| about.last_log_id) {
         // Earlier releases purged the log before storing the snapshot that replaced it.
-        let detail = "the log up to there is gone, and the snapshot in its place was never written";
+        let detail =
+            "the log was purged up to that entry, but the snapshot replacing it was never written";
         let upto = contents.purged.map_or(0, |id| id.index);
         return Err(damaged(path, &format!("the state at entry {upto}"), detail));
     }
@@ -270,7 +271,11 @@ fn form(path: &Path, db: &Database) -> Result<Form, Error> {
     let format = content.map_err(|detail| damaged(path, "record `head`", &detail))?;
     Form::of(format).ok_or_else(|| {
         let known = Form::Numbered.format();
-        newer(path, "it", &format!("format {format}, we know {known}"))
+        newer(
+            path,
+            "it",
+            &format!("format {format}, this release supports {known}"),
+        )
     })
 }
 
@@ -291,7 +296,7 @@ pub(super) fn entry(path: &Path, index: u64, sealed: &[u8]) -> Result<Entry, Err
     let content = unseal(&name, sealed).map_err(|detail| damaged(path, &name, &detail))?;
     let entry: Entry = numbered::read(content).map_err(|why| newer(path, &name, &why))?;
     if entry.log_id.index != index {
-        let detail = format!("it says that it is entry {}", entry.log_id.index);
+        let detail = format!("it contains entry {} instead", entry.log_id.index);
         return Err(damaged(path, &name, &detail));
     }
     Ok(entry)
@@ -318,18 +323,18 @@ fn newer(path: &Path, record: &str, detail: &str) -> Error {
 /// Classifies a redb error as corruption or another failure.
 fn unreadable(path: &Path, e: &redb::Error) -> Error {
     match e {
-        redb::Error::DatabaseAlreadyOpen => disk("open", path, &"another daemon uses it"),
+        redb::Error::DatabaseAlreadyOpen => disk("open", path, &"another daemon is using it"),
         redb::Error::Io(io) if is_system_error(io) => disk("open", path, io),
         other => match foreign_layout(path) {
             Some(version) if version > LAYOUT => newer(
                 path,
                 "it",
-                &format!("layout {version} of its file, we know {LAYOUT}"),
+                &format!("file format {version}, this release supports {LAYOUT}"),
             ),
             Some(version) => {
                 let why = format!(
-                    "its file has layout {version}, which this release reads no more; its data are sound: start the \
-                     release before this one once, which writes it anew"
+                    "it has file format {version}, which this release no longer reads; the data \
+                     is intact: start the previous release once to convert it"
                 );
                 disk("open", path, &why)
             }

@@ -109,7 +109,7 @@ fn content(bytes: &[u8]) -> Result<(&[u8], u32), Unreadable> {
     };
     let format = format.map_err(Unreadable::Newer)?;
     if format > FORMAT {
-        let why = format!("format {format}, we know {FORMAT}");
+        let why = format!("format {format}, this release supports {FORMAT}");
         return Err(Unreadable::Newer(why));
     }
     Ok((content, format))
@@ -124,7 +124,11 @@ pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), Unreadable> {
         _ => numbered::decode(content).map_err(Unreadable::Newer)?,
     };
     if saved.level > Level::OURS {
-        let why = format!("level {}, we speak {}", saved.level, Level::OURS);
+        let why = format!(
+            "level {}, this release supports {}",
+            saved.level,
+            Level::OURS
+        );
         return Err(Unreadable::Newer(why));
     }
     let cib = Cib::parse(&saved.cib, &Limits::STORED);
@@ -170,7 +174,8 @@ mod tests {
             let restored = restore(&snapshot).expect_err("newer").to_string();
             assert_eq!(checked, restored);
             assert!(
-                checked.contains("format 7, we know") && checked.contains("upgrade this node"),
+                checked.contains("format 7, this release supports")
+                    && checked.contains("upgrade this node"),
                 "{checked}"
             );
         }

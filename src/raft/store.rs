@@ -400,7 +400,7 @@ impl Writer {
             if let Err(error) = &result
                 && broken.is_none()
             {
-                tracing::error!("{error}: this node can take no further part in the cluster");
+                tracing::error!("{error}: this node can no longer participate in the cluster");
                 self.order.refuse(error);
                 broken = Some(error.clone());
             }
@@ -486,7 +486,7 @@ fn missing(path: &Path, wanted: Option<&Identity>) -> Error {
         None => Error::NotJoined,
         Some(wanted) => Error::Foreign {
             path: path.display().to_string(),
-            found: "nobody (it is missing)".into(),
+            found: "no node (the file is missing)".into(),
             wanted: wanted.to_string(),
             cure: CURE.into(),
         },

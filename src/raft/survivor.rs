@@ -86,8 +86,8 @@ impl TwoNode {
     pub(super) fn new(record: Option<Record>) -> (Self, mpsc::UnboundedReceiver<Effect>) {
         if let Some(record) = record.filter(|record| !record.alone) {
             tracing::warn!(
-                "node {} was dead ({}) when this node ended, before it could go on alone; since then it may have been \
-                 told to go on itself, so that counts no more",
+                "ignoring the stored proof that node {} was down ({}): this node stopped before \
+                 it could continue alone, and the peer may have been told to continue since",
                 record.peer,
                 record.proof
             );
@@ -171,7 +171,7 @@ impl Transport for Gated {
     async fn raft(&self, to: NodeId, message: Vec<u8>) -> Result<Vec<u8>, TransportError> {
         let shut = || TransportError::Unreachable {
             to,
-            why: "this node takes no part before it has met its peer".into(),
+            why: "this node is waiting for its peer".into(),
         };
         if !self.gate.load(Ordering::SeqCst) {
             return Err(shut());
@@ -181,7 +181,7 @@ impl Transport for Gated {
         if !self.gate.load(Ordering::SeqCst) {
             return Err(TransportError::Lost {
                 to,
-                why: "this node takes no part before it has met its peer".into(),
+                why: "this node is waiting for its peer".into(),
             });
         }
         answer
@@ -236,9 +236,10 @@ impl Raft {
         let two_node = &self.inner.two_node;
         let mut inside = two_node.inside();
         if inside.peer != Some(peer) {
-            return Err("this is no cluster of two voters in two-node mode, \
-                        so nobody has to vouch for a node here"
-                .into());
+            return Err(
+                "manual confirmation applies only to a cluster of two voters in two-node mode"
+                    .into(),
+            );
         }
         two_node.step(&mut inside, Event::Confirmed(who.into()))
     }
@@ -512,7 +513,7 @@ impl Inner {
                     (inside.peer, inside.led)
                 };
                 let Some(peer) = peer else { return };
-                tracing::warn!("node {peer} does not answer: it is to be fenced");
+                tracing::warn!("node {peer} is not responding; requesting fencing");
                 let _ = self.two_node.wants.send(Want::Fence { number, peer, led });
             }
             Effect::WriteProof(proof) => {
@@ -524,12 +525,14 @@ impl Inner {
                         inside.losses += 1;
                         let _ = self.two_node.step(&mut inside, Event::ProofWritten);
                     }
-                    Err(e) => tracing::error!("the peer's death can't be written down: {e}"),
+                    Err(e) => {
+                        tracing::error!("failed to persist the proof that the peer is down: {e}")
+                    }
                 }
             }
             Effect::GoOnAlone => {
                 if let Err(e) = self.go_on_alone().await {
-                    tracing::error!("failed to go on alone: {e}");
+                    tracing::error!("failed to continue as the sole voter: {e}");
                     self.cores.end(None);
                 }
             }
@@ -552,7 +555,7 @@ impl Inner {
             (inside.peers_term, inside.proof.clone())
         };
         let Some(proof) = proof else {
-            return Err(Error::Refused("there is no proof".into()));
+            return Err(Error::Refused("no proof that the peer is down".into()));
         };
         self.cores.begin();
         let old = self.core();
@@ -584,7 +587,7 @@ impl Inner {
         .await
         .map_err(|e| Error::Stopped(e.to_string()))?;
         tracing::warn!(
-            "this node votes alone from entry {} in term {} on",
+            "this node is the sole voter as of entry {} in term {}",
             place.index,
             term_of(&place)
         );

@@ -490,7 +490,7 @@ pub enum Error {
     #[error("no answer within {0} ms: whether the write takes effect is unknown")]
     Unknown(u64),
     /// The write is too large; nothing was written.
-    #[error("the write has {0} bytes, more than the {1} that are accepted")]
+    #[error("the write is too large: {0} bytes, the limit is {1}")]
     TooLarge(usize, usize),
     /// This node has no Raft data on disk.
     #[error("this node has not joined a cluster: run `systole init` or `systole join TOKEN`")]
@@ -522,7 +522,8 @@ pub enum Error {
     },
     /// Data on disk is intact, but was written by a newer release.
     #[error(
-        "{path}: {record} was written by a newer release ({detail}): upgrade this node; its data are sound, keep them"
+        "{path}: {record} was written by a newer release ({detail}): upgrade this node and keep \
+         its data, which is intact"
     )]
     Newer {
         /// The file.

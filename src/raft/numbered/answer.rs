@@ -30,7 +30,7 @@ impl Numbered for Answer {
 
     fn of_message(message: store::Answer) -> Result<Self, String> {
         use store::answer::Outcome as Is;
-        let outcome = match known(message.outcome, "an answer")? {
+        let outcome = match known(message.outcome, "a response")? {
             Is::Done(done) => Outcome::Done(done.output.as_deref().map(element).transpose()?),
             Is::Joined(id) => Outcome::Joined { id: NodeId(id) },
             Is::Failed(error) => Outcome::Failed(Error::of_message(error)?),
@@ -78,7 +78,7 @@ impl Numbered for Error {
 
     fn of_message(message: store::CibError) -> Result<Self, String> {
         use store::cib_error::Error as Is;
-        Ok(match known(message.error, "an error of the CIB")? {
+        Ok(match known(message.error, "a CIB error")? {
             Is::NoSuch(what) => Self::NoSuch(what),
             Is::Exists(it) => Self::Exists {
                 what: it.what,

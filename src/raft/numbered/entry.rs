@@ -111,7 +111,7 @@ impl Numbered for Entry {
 
     fn of_message(message: store::Entry) -> Result<Self, String> {
         use store::entry::Payload;
-        let payload = match known(message.payload, "a kind of entry")? {
+        let payload = match known(message.payload, "an entry type")? {
             Payload::Blank(store::Nothing {}) => EntryPayload::Blank,
             Payload::Membership(membership) => {
                 EntryPayload::Membership(Numbered::of_message(membership)?)
@@ -119,7 +119,7 @@ impl Numbered for Entry {
             Payload::Writes(writes) => EntryPayload::Normal(Request(all(writes.writes)?)),
         };
         Ok(Self {
-            log_id: must(message.id, "a place")?,
+            log_id: must(message.id, "a log id")?,
             payload,
         })
     }

@@ -108,7 +108,7 @@ fn all<T: Numbered>(messages: Vec<T::Message>) -> Result<Vec<T>, String> {
 
 /// Returns a required value, or an error that names it.
 fn known<T>(value: Option<T>, what: &str) -> Result<T, String> {
-    value.ok_or_else(|| format!("it holds {what} that this release does not know"))
+    value.ok_or_else(|| format!("it contains {what} that this release does not know"))
 }
 
 fn must<T: Numbered>(message: Option<T::Message>, what: &str) -> Result<T, String> {

@@ -58,7 +58,7 @@ impl Numbered for Saved {
     fn of_message(message: store::State) -> Result<Self, String> {
         let mut dedup = Dedup::default();
         for client in message.clients {
-            let answer = |it: store::Answered| Ok((it.seq, must(it.answer, "an answer")?));
+            let answer = |it: store::Answered| Ok((it.seq, must(it.answer, "a response")?));
             let answered = Answered {
                 newest: client.newest,
                 answers: client
@@ -171,7 +171,7 @@ impl Numbered for Touched {
 
     fn of_message(message: store::Touched) -> Result<Self, String> {
         let how = match store::How::try_from(message.how).unwrap_or_default() {
-            store::How::Unknown => return known(None, "a kind of change"),
+            store::How::Unknown => return known(None, "a change type"),
             store::How::Added => How::Added,
             store::How::Changed => How::Changed,
             store::How::Removed => How::Removed,

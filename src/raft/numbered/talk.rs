@@ -52,7 +52,7 @@ impl Numbered for Message {
 
     fn of_message(message: store::Message) -> Result<Self, String> {
         use store::message::Message as Is;
-        Ok(match known(message.message, "a question")? {
+        Ok(match known(message.message, "a request")? {
             Is::Append(it) => Self::Append(AppendEntriesRequest {
                 vote: must(it.vote, VOTE)?,
                 prev_log_id: perhaps(it.before)?,
@@ -114,7 +114,7 @@ impl Numbered for Reply {
 
     fn of_message(message: store::Reply) -> Result<Self, String> {
         use store::reply::Reply as Is;
-        Ok(match known(message.reply, "an answer")? {
+        Ok(match known(message.reply, "a response")? {
             Is::Appended(it) => Self::Append(Ok(response(it)?)),
             Is::Voted(it) => Self::Vote(Ok(VoteResponse {
                 vote: must(it.vote, VOTE)?,
@@ -154,7 +154,7 @@ fn appended(response: &AppendEntriesResponse<NodeId>) -> store::Appended {
 
 fn response(message: store::Appended) -> Result<AppendEntriesResponse<NodeId>, String> {
     use store::appended::Result as Is;
-    Ok(match known(message.result, "an answer")? {
+    Ok(match known(message.result, "a response")? {
         Is::All(store::Nothing {}) => AppendEntriesResponse::Success,
         Is::Part(part) => AppendEntriesResponse::PartialSuccess(perhaps(part.upto)?),
         Is::Conflict(store::Nothing {}) => AppendEntriesResponse::Conflict,
@@ -187,7 +187,7 @@ impl Numbered for Hello {
 
     fn of_message(message: store::Hello) -> Result<Self, String> {
         let says = match store::Says::try_from(message.says).unwrap_or_default() {
-            store::Says::Unknown => return known(None, "a word about itself"),
+            store::Says::Unknown => return known(None, "a two-node state"),
             store::Says::Other => Says::Other,
             store::Says::Both => Says::Both,
             store::Says::Sole => Says::Sole,
@@ -195,7 +195,7 @@ impl Numbered for Hello {
             store::Says::Deciding => Says::Deciding,
             store::Says::Leaving => Says::Leaving,
         };
-        let place = known(message.place, "a place")?;
+        let place = known(message.place, "a log id")?;
         Ok(Self {
             life: message.life,
             says,

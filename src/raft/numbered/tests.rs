@@ -210,7 +210,7 @@ fn unknown_variant_is_named_in_the_error() {
     let change = store::ClusterChange::decode(&[0x9a, 0x06, 0][..]).expect("skipped");
     let error = ClusterChange::of_message(change).expect_err("no guess");
     assert!(
-        error.contains("a change of the cluster that this release"),
+        error.contains("a cluster change that this release"),
         "{error}"
     );
     let entry = store::Entry {

@@ -33,7 +33,7 @@ impl Numbered for ClientWrite {
             client: uuid(&message.client)?,
             seq: message.seq,
             term: message.term.map(Term),
-            body: match known(message.body, "a kind of write")? {
+            body: match known(message.body, "a write type")? {
                 Is::Cib(command) => Body::Cib(Box::new(Command::of_message(command)?)),
                 Is::Cluster(change) => Body::Cluster(ClusterChange::of_message(change)?),
             },
@@ -77,7 +77,7 @@ impl Numbered for Command {
     fn of_message(message: store::Command) -> Result<Self, String> {
         use store::command::Target as At;
         let op = match store::Op::try_from(message.op).unwrap_or_default() {
-            store::Op::Unknown => return known(None, "a request to the CIB"),
+            store::Op::Unknown => return known(None, "a CIB request"),
             store::Op::Query => Op::Query,
             store::Op::Create => Op::Create,
             store::Op::Modify => Op::Modify,
@@ -344,7 +344,7 @@ impl Numbered for ClusterChange {
 
     fn of_message(message: store::ClusterChange) -> Result<Self, String> {
         use store::cluster_change::Change;
-        Ok(match known(message.change, "a change of the cluster")? {
+        Ok(match known(message.change, "a cluster change")? {
             Change::Found(it) => Self::Found {
                 name: it.name,
                 uuid: uuid(&it.uuid)?,
@@ -391,14 +391,14 @@ impl Numbered for ClusterChange {
                 authorities: it.authorities.into_iter().collect(),
             }),
             Change::AddAuthority(it) => Self::Keys(KeyChange::AddAuthority {
-                present: must(it.present, "an authority")?,
-                new: must(it.new, "an authority")?,
+                present: must(it.present, "a CA")?,
+                new: must(it.new, "a CA")?,
             }),
             Change::DropAuthority(fingerprint) => {
                 Self::Keys(KeyChange::DropAuthority { fingerprint })
             }
             Change::Try(it) => Self::Try {
-                command: Box::new(must(it.command, "a request to the CIB")?),
+                command: Box::new(must(it.command, "a CIB request")?),
                 within_s: it.within_s,
             },
             Change::EndTrial(it) => Self::EndTrial {

@@ -242,16 +242,13 @@ async fn newer_store_is_not_reported_as_damaged() {
         .expect_err("of another release")
         .to_string();
     assert!(
-        error.contains("newer release (format 9, we know 2): upgrade this node")
+        error.contains("newer release (format 9, this release supports 2): upgrade this node")
             && !error.contains("delete"),
         "{error}"
     );
 
     // redb file formats that are too old or too new.
-    for (layout, expected) in [
-        (2, "start the release before this one"),
-        (4, "upgrade this node"),
-    ] {
+    for (layout, expected) in [(2, "start the previous release"), (4, "upgrade this node")] {
         let other = copy(dir.path());
         let path = other.path().join("raft.redb");
         let file = OpenOptions::new().write(true).open(path).expect("there");
@@ -297,7 +294,10 @@ async fn store_is_upgraded_in_one_commit_and_stays_usable() {
 async fn rejects_another_nodes_data() {
     let dir = TempDir::new().expect("a temporary directory");
     let missing = Store::open(dir.path(), Some(&identity(2))).expect_err("not there");
-    assert!(missing.to_string().contains("it is missing"), "{missing}");
+    assert!(
+        missing.to_string().contains("the file is missing"),
+        "{missing}"
+    );
     let missing = Store::open(dir.path(), None).expect_err("not there");
     assert!(missing.to_string().contains("systole join"), "{missing}");
 
@@ -320,6 +320,6 @@ async fn rejects_another_nodes_data() {
     let error = Store::open(dir.path(), Some(&identity(1)))
         .expect_err("in use")
         .to_string();
-    assert!(error.contains("another daemon uses it"), "{error}");
+    assert!(error.contains("another daemon is using it"), "{error}");
     store.close();
 }

@@ -178,7 +178,9 @@ impl Machine {
             }
             Phase::Fencing if seeded(Bug::TwoNodeLateShot) => return,
             Phase::Fencing => effects.push(Effect::Say(
-                "the peer is back in a new life: the shot at the old one counts no more".into(),
+                "the peer has restarted; ignoring the fencing attempt against its previous \
+                 incarnation"
+                    .into(),
             )),
             Phase::Waiting | Phase::Following | Phase::Together => {}
         }
@@ -219,8 +221,8 @@ impl Machine {
         };
         if next != self.phase {
             effects.push(Effect::Say(match next {
-                Phase::Together => "has met its peer".into(),
-                _ => "the peer has the newer log: following it".to_owned(),
+                Phase::Together => "contact with the peer established".into(),
+                _ => "following the peer, which has the newer log".to_owned(),
             }));
         }
         self.phase = next;
@@ -231,8 +233,9 @@ impl Machine {
         if hello.says == Says::Sole && hello.place > self.place {
             self.phase = Phase::Superseded;
             effects.push(Effect::Say(
-                "the peer went on alone after this node did, so this node's data is not the cluster's any more: \
-                 it stops; remove it from the cluster, delete its data directory and join again"
+                "stopping: the peer continued alone after this node did, so this node's data is \
+                 obsolete; remove this node from the cluster, delete its data directory and join \
+                 again"
                     .into(),
             ));
         }
@@ -261,7 +264,7 @@ impl Machine {
             Err(why) => {
                 (self.phase, self.missed) = (Phase::Together, true);
                 effects.push(Effect::Say(format!(
-                    "the peer could not be fenced, so this node does not go on alone: {why}"
+                    "failed to fence the peer, so this node will not continue alone: {why}"
                 )));
             }
         }
@@ -278,17 +281,20 @@ impl Machine {
                 Ok(())
             }
             (Phase::Deciding | Phase::Alone, _) => Ok(()),
-            (Phase::Off, _) => Err("this is no cluster of two voters in two-node mode, \
-                 so nobody has to vouch for a node here"
-                .into()),
-            (Phase::Together, _) => Err("it answers, or has done so a moment ago: \
-                 nobody has to vouch for it"
-                .into()),
-            (Phase::Following, _) | (_, Seat::Outside) => Err("it has gone on alone, \
-                 and has writes that this node lacks: start it instead"
-                .into()),
+            (Phase::Off, _) => Err(
+                "manual confirmation applies only to a cluster of two voters in two-node mode"
+                    .into(),
+            ),
+            (Phase::Together, _) => Err(
+                "the peer is responding, or did so a moment ago: no confirmation is needed".into(),
+            ),
+            (Phase::Following, _) | (_, Seat::Outside) => Err(
+                "the peer continued alone and has writes that this node lacks: start the peer \
+                 instead"
+                    .into(),
+            ),
             (Phase::Waiting | Phase::Fencing | Phase::Superseded | Phase::Leaving, _) => {
-                Err("this node is not to go on: see `crm cluster status`".into())
+                Err("this node cannot continue alone: see `crm cluster status`".into())
             }
         }
     }
@@ -297,7 +303,7 @@ impl Machine {
     fn decide(&mut self, proof: Proof, effects: &mut Vec<Effect>) {
         self.phase = Phase::Deciding;
         effects.push(Effect::Say(format!(
-            "goes on alone ({proof}), as soon as that is written down"
+            "continuing alone once the proof is on disk ({proof})"
         )));
         effects.push(Effect::WriteProof(proof));
         if seeded(Bug::TwoNodeActsBeforeDisk) {

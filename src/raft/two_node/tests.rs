@@ -212,7 +212,11 @@ fn unknown_fencing_result_is_no_proof_but_an_operator_may_confirm() {
     let mut machine = together();
     let mut refused = Vec::new();
     let answers = machine.step(Event::Confirmed("ann".into()), &mut refused);
-    assert!(answers.expect_err("it answers").contains("it answers"));
+    assert!(
+        answers
+            .expect_err("the peer is responding")
+            .contains("the peer is responding")
+    );
     step(&mut machine, Event::Silent);
     let lost = Event::Fenced {
         number: 1,

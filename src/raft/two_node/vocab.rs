@@ -192,37 +192,44 @@ impl Picture {
         match self.phase {
             Phase::Off => "off".into(),
             Phase::Waiting => format!(
-                "waits: since it started it has not met {peer}, which may have gone on alone; start {peer}, or, if \
-                 {peer} is off and did not run without this node, type {type_here} here"
+                "waiting for peer {peer}, which may have continued alone; start {peer} or, if \
+                 {peer} is off and did not run without this node, run {type_here} here"
             ),
             Phase::Following => {
-                format!("follows {peer}, whose log is newer; votes again when it has caught up")
+                format!(
+                    "following {peer}, whose log is newer; this node votes again once it has \
+                     caught up"
+                )
             }
             Phase::Together => match &self.failure {
                 None => {
-                    format!("{peer} and this node vote; one that fences the other goes on alone")
+                    format!(
+                        "{peer} and this node both vote; either continues alone after fencing the \
+                         other"
+                    )
                 }
                 Some(why) => format!(
-                    "{peer} does not answer and could not be fenced ({why}), which is tried again; if {peer} is off, \
-                     type {type_here} here"
+                    "{peer} is not responding and could not be fenced ({why}); retrying. If \
+                     {peer} is off, run {type_here} here"
                 ),
             },
             Phase::Fencing => format!(
-                "{peer} does not answer and is being fenced; if it is off, type {type_here} here"
+                "{peer} is not responding and is being fenced; if it is off, run {type_here} here"
             ),
-            Phase::Deciding => format!("{peer} is dead: goes on alone in a moment"),
+            Phase::Deciding => format!("{peer} is down; this node is about to continue alone"),
             Phase::Alone => {
                 let proof = self.proof.as_ref();
                 let proof = proof
                     .map(|by| format!(" ({peer}: {by})"))
                     .unwrap_or_default();
                 format!(
-                    "goes on alone{proof}; {peer} votes again when it is back and has caught up"
+                    "running alone{proof}; {peer} votes again once it has returned and caught up"
                 )
             }
             Phase::Superseded => format!(
-                "stopped for good: {peer} went on alone after this node did, so what is here is not the cluster's any \
-                 more; remove this node there (`crm cluster remove`), delete its data directory and join again"
+                "stopped permanently: {peer} continued alone after this node did, so this node's \
+                 data is obsolete; remove this node on {peer} (`crm cluster remove`), delete its \
+                 data directory and join again"
             ),
             Phase::Leaving => "leaves".into(),
         }

@@ -125,7 +125,7 @@ async fn node_below_the_cluster_level_fails_to_start_with_a_hint() {
     let error = cluster.try_start(first).await.err();
     let error = error.expect("it would not understand the rest").to_string();
     assert!(
-        error.contains("speaks level 9") && error.contains("upgrade this node"),
+        error.contains("is at level 9") && error.contains("upgrade this node"),
         "{error}"
     );
 }
