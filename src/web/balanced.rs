@@ -47,23 +47,23 @@ impl Families {
         Self {
             running: Family::gauge(
                 "systole_virtual_server_running",
-                "Whether a node checks the real servers of a virtual server.",
+                "Whether a node is health-checking the real servers of a virtual server.",
             ),
             quorum: Family::gauge(
                 "systole_virtual_server_quorum",
-                "Whether a node sees enough real servers that take connections.",
+                "Whether a node sees enough available real servers.",
             ),
             up: Family::gauge(
                 "systole_real_server_up",
-                "Whether all checks of a node find a real server well.",
+                "Whether a real server passes all health checks of a node.",
             ),
             weight: Family::gauge(
                 "systole_real_server_weight",
-                "The share of new connections that a node gives to a real server; 0 if it gets none.",
+                "Weight that a node gives a real server for new connections; 0 if it gets none.",
             ),
             state: Family::gauge(
                 "systole_vrrp_state",
-                "Where a VRRP speaker stands on the node where it runs; 1 for its state.",
+                "State of a VRRP speaker on its node; 1 for the current state.",
             ),
         }
     }

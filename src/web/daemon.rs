@@ -121,6 +121,6 @@ async fn read(client: &mut Client) -> Result<Cib, String> {
 fn refused(answer: &AdminAnswer) -> String {
     match answer {
         AdminAnswer::Failed { message, .. } => message.clone(),
-        _ => "the daemon's answer is not to what was asked".to_owned(),
+        _ => "unexpected response from the daemon".to_owned(),
     }
 }

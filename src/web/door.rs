@@ -138,13 +138,15 @@ impl Visit {
         }
         let from = self.ends.map(|ends| ends.peer.ip().to_canonical());
         if !from.is_some_and(|ip| ip.is_loopback()) {
-            let text = "This page is for who is logged in on this machine. From yours:\n\n  ssh -L 9664:localhost:9664 HOST\n\n\
-                        Then open http://localhost:9664 in your browser. Or let other machines in: `systole token --web` says how.\n\
-                        Metrics for programs are at /metrics.\n";
+            let text = "This page is only available to users logged in on this machine. From your \
+                 machine, run:\n\n  ssh -L 9664:localhost:9664 HOST\n\nThen open \
+                 http://localhost:9664 in your browser. To allow remote access instead, see \
+                 `systole token --web`.\nMetrics are at /metrics.\n";
             return Err((StatusCode::FORBIDDEN, text.to_owned()));
         }
         if !is_own_name(&self.host) {
-            let text = "This page is at http://localhost:9664 only, whatever names lead here.\n";
+            let text =
+                "This page is only served as http://localhost:9664, not under other host names.\n";
             return Err((StatusCode::MISDIRECTED_REQUEST, text.to_owned()));
         }
         Ok(())
@@ -182,7 +184,7 @@ impl Visit {
         if own_page {
             return Ok(());
         }
-        let text = "This change was sent by a page of somebody else, and nothing was done.\n";
+        let text = "Cross-site request rejected; nothing was changed.\n";
         Err((StatusCode::FORBIDDEN, text.to_owned()))
     }
 
@@ -236,7 +238,8 @@ impl Visit {
         }
         let user = &caller.user;
         Err(format!(
-            "this is for root and the group `{admin_group}`, and `{user}` is neither: `usermod -aG {admin_group} {user}` lets them in"
+            "user `{user}` is neither root nor in the group `{admin_group}`: grant access with \
+             `usermod -aG {admin_group} {user}`"
         ))
     }
 
@@ -251,13 +254,11 @@ impl Visit {
                 });
             }
             Some(Way::Unknown) => {
-                return Err(
-                    "the daemon did not say whose ticket this is: load the page again".into(),
-                );
+                return Err("the daemon could not verify the access token: reload the page".into());
             }
             None => {}
         }
-        let unknown = "the kernel does not say whose connection this is: load the page again";
+        let unknown = "failed to identify the local user of this connection: reload the page";
         let ends = self.ends.and_then(|ends| Some((ends.peer, ends.own?)));
         let (peer, own) = ends.ok_or(unknown)?;
         let mut tables = TABLES

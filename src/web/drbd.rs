@@ -77,7 +77,7 @@ pub(super) async fn ask() -> Result<Vec<Family>, String> {
     let program = PROGRAM.into_iter().find(|path| Path::new(path).exists());
     let Some(program) = program else {
         return Err(
-            "drbdsetup is not installed; install drbd-utils, or remove drbd = true below [metrics]"
+            "drbdsetup is not installed; install drbd-utils, or remove drbd = true from [metrics]"
                 .into(),
         );
     };
@@ -102,17 +102,14 @@ pub(super) async fn ask() -> Result<Vec<Family>, String> {
     let split = split.map(|file| file.file_name().to_string_lossy().into_owned());
     let said = ended.stdout.text();
     read(&said, split)
-        .map_err(|e| format!("`{program} status --json` says what is not understood: {e}"))
+        .map_err(|e| format!("failed to parse the output of `{program} status --json`: {e}"))
 }
 
 /// Converts the status output to metric families. `files` are the split-brain handler's files.
 fn read(json: &str, files: impl Iterator<Item = String>) -> Result<Vec<Family>, serde_json::Error> {
     let all: Vec<Resource> = serde_json::from_str(json)?;
     let gauge = |name: &str, help| Family::gauge(&format!("ha_cluster_drbd_{name}"), help);
-    let mut resources = gauge(
-        "resources",
-        "Replicated disks of this machine, and how they are.",
-    );
+    let mut resources = gauge("resources", "DRBD resources on this node, and their state.");
     type Number<T> = fn(&T) -> f64;
     let numbers: [(&str, &str, Number<Device>); 7] = [
         ("written", "KiB written to the disk.", |it| {
@@ -127,42 +124,41 @@ fn read(json: &str, files: impl Iterator<Item = String>) -> Result<Vec<Family>, 
         }),
         (
             "upper_pending",
-            "Requests that DRBD has not answered yet.",
+            "Requests to DRBD that have not completed.",
             |it| it.upper_pending as f64,
         ),
         (
             "lower_pending",
-            "Requests that the disk below has not answered yet.",
+            "Requests to the backing device that have not completed.",
             |it| it.lower_pending as f64,
         ),
-        (
-            "quorum",
-            "Whether enough machines with this disk see each other.",
-            |it| f64::from(u8::from(it.quorum)),
-        ),
+        ("quorum", "Whether the DRBD volume has quorum.", |it| {
+            f64::from(u8::from(it.quorum))
+        }),
     ];
-    let mut connections = gauge(
-        "connections",
-        "What this machine knows of the disk on others.",
-    );
+    let mut connections = gauge("connections", "State of the DRBD volume on each peer.");
     let between: [(&str, &str, Number<PeerDevice>); 5] = [
         (
             "connections_sync",
-            "Percent of the disk that are the same there.",
+            "Percentage of the volume that is in sync with the peer.",
             |it| it.percent_in_sync,
         ),
-        ("connections_received", "KiB received from there.", |it| {
-            it.received as f64
+        (
+            "connections_received",
+            "KiB received from the peer.",
+            |it| it.received as f64,
+        ),
+        ("connections_sent", "KiB sent to the peer.", |it| {
+            it.sent as f64
         }),
-        ("connections_sent", "KiB sent there.", |it| it.sent as f64),
         (
             "connections_pending",
-            "Requests that were sent there and not answered yet.",
+            "Requests sent to the peer and not yet acknowledged.",
             |it| it.pending as f64,
         ),
         (
             "connections_unacked",
-            "Requests from there that were not answered yet.",
+            "Requests received from the peer and not yet acknowledged.",
             |it| it.unacked as f64,
         ),
     ];
@@ -203,7 +199,7 @@ fn read(json: &str, files: impl Iterator<Item = String>) -> Result<Vec<Family>, 
     }
     let mut split = gauge(
         "split_brain",
-        "Both sides of this disk were written to; who heals it removes the handler's file.",
+        "Split brain was detected on this volume; remove the handler's file after resolving it.",
     );
     for file in files {
         if let Some((resource, volume)) = file

@@ -88,7 +88,7 @@ impl Role {
 fn nodes(list: Option<&Element>) -> Family {
     let mut family = Family::gauge(
         "ha_cluster_pacemaker_nodes",
-        "The status of each node; one line for each status, 1 where it is so.",
+        "Status of each node; one series per status, 1 if it applies.",
     );
     let nodes = list.into_iter().flat_map(|all| all.children_named("node"));
     for node in nodes {
@@ -108,7 +108,7 @@ fn nodes(list: Option<&Element>) -> Family {
 fn attributes(list: Option<&Element>) -> Family {
     let mut family = Family::gauge(
         "ha_cluster_pacemaker_node_attributes",
-        "Attributes of nodes; their values are labels, and the value here is always 1.",
+        "Node attributes, with their values as labels; always 1.",
     );
     let secrets = Secrets::default();
     let nodes = list.into_iter().flat_map(|all| all.children_named("node"));
@@ -136,7 +136,7 @@ struct Within<'e> {
 fn resources(list: Option<&Element>, role: &Role) -> Family {
     let mut family = Family::gauge(
         "ha_cluster_pacemaker_resources",
-        "The status of each resource on each node; one line for each status, 1 where it is so.",
+        "Status of each resource on each node; one series per status, 1 if it applies.",
     );
     for element in list.into_iter().flat_map(Element::children) {
         resource(&mut family, element, Within::default(), role);
@@ -192,11 +192,11 @@ fn resource<'e>(family: &mut Family, element: &'e Element, within: Within<'e>, r
 fn history(list: Option<&Element>) -> (Family, Family) {
     let mut counts = Family::gauge(
         "ha_cluster_pacemaker_fail_count",
-        "How often each resource failed on each node; +Inf keeps it away from there.",
+        "Fail count of each resource on each node; +Inf bans it from the node.",
     );
     let mut thresholds = Family::gauge(
         "ha_cluster_pacemaker_migration_threshold",
-        "After how many failures each resource leaves a node.",
+        "Number of failures after which a resource is moved off a node.",
     );
     let nodes = list.into_iter().flat_map(|all| all.children_named("node"));
     for node in nodes {
@@ -216,7 +216,7 @@ fn history(list: Option<&Element>) -> (Family, Family) {
 fn location(cib: &Element, role: &Role) -> Family {
     let mut family = Family::gauge(
         "ha_cluster_pacemaker_location_constraints",
-        "Scores of location constraints; one with rules has no node, and 0.",
+        "Scores of location constraints; a rule-based constraint has no node and the value 0.",
     );
     let all = cib.descend(&["configuration", "constraints"]);
     let all = all.into_iter();
@@ -246,7 +246,7 @@ pub(super) fn corosync(ring: &Ring) -> Vec<Family> {
     let (expected, total) = ring.votes();
     let mut votes = Family::gauge(
         "ha_cluster_corosync_quorum_votes",
-        "Votes: those of all who may vote, those in reach, and how many it takes.",
+        "Number of expected votes, reachable votes, and votes required for quorum.",
     );
     for (kind, count) in [
         ("expected_votes", expected),
@@ -258,7 +258,7 @@ pub(super) fn corosync(ring: &Ring) -> Vec<Family> {
     }
     let mut members = Family::gauge(
         "ha_cluster_corosync_member_votes",
-        "Votes of each member that is in reach.",
+        "Votes of each reachable member.",
     );
     let here = ring.members().iter().filter(|member| ring.is_here(member));
     for member in here {
@@ -273,7 +273,7 @@ pub(super) fn corosync(ring: &Ring) -> Vec<Family> {
     vec![
         Family::gauge(
             "ha_cluster_corosync_quorate",
-            "Whether this node belongs to a majority.",
+            "Whether this node has quorum.",
         )
         .with(&[], f64::from(u8::from(ring.status.quorate))),
         votes,
@@ -287,7 +287,7 @@ pub(super) fn corosync(ring: &Ring) -> Vec<Family> {
 fn rings(ring: &Ring) -> (Family, Family) {
     let mut rings = Family::gauge(
         "ha_cluster_corosync_rings",
-        "Each address of this node; 1 where all nodes in reach are reached by it, too.",
+        "Each address of this node; 1 if every reachable node can be reached through it.",
     );
     let own = ring.me().map(|me| me.addresses.clone()).unwrap_or_default();
     let mut faulty = 0;
@@ -306,7 +306,7 @@ fn rings(ring: &Ring) -> (Family, Family) {
     }
     let errors = Family::gauge(
         "ha_cluster_corosync_ring_errors",
-        "How many addresses of this node do not work.",
+        "Number of faulty addresses of this node.",
     );
     (rings, errors.with(&[], faulty as f64))
 }

@@ -85,7 +85,7 @@ async fn look(metrics: &Mutex<Metrics>, socket: &Path, is_fresh: bool) -> Option
 pub(super) fn family(found: Found) -> Family {
     let mut family = Family::gauge(
         "systole_findings",
-        "What `crm doctor` finds; the leader asks once an hour.",
+        "Number of `crm doctor` findings; updated hourly. Leader only.",
     );
     for (severity, count) in ["danger", "warning", "note"].iter().zip(found) {
         family.add(&[("severity", severity)], count as f64);

@@ -69,11 +69,14 @@ impl Foresight {
     pub(super) fn families(&self) -> [Family; 2] {
         let mut survives = Family::gauge(
             "systole_survives_one_loss",
-            "Whether a resource goes on or is recovered, whichever single node is lost; known to the leader.",
+            "Whether a resource keeps running or is recovered after the loss of any single node. \
+             Leader only.",
         );
         let mut away = Family::gauge(
             "systole_expected_outage_seconds",
-            "How long that would take at worst once the loss is proven, by measured times: +Inf if it is lost, -1 where something was never done before.",
+            "Worst-case recovery time after a single node's loss is proven, from measured \
+             timings; +Inf if the resource cannot be recovered, -1 if an operation has no timing \
+             history.",
         );
         for (rsc, prospect) in &self.found {
             let labels = [("resource", rsc.as_str())];

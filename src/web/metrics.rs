@@ -195,7 +195,7 @@ impl Metrics {
                 families
             }
             Err(why) => {
-                tracing::debug!("no metrics of the cluster: {why}");
+                tracing::debug!("cluster metrics are unavailable: {why}");
                 self.of_cib = None;
                 let mut families = vec![up(false)];
                 families.extend(scraped(false, [Mono::now().since(began); 2]));
@@ -224,7 +224,7 @@ impl Metrics {
         }
         families.extend(disks);
         if let Some(why) = trouble.as_ref().filter(|_| trouble != self.drbd_trouble) {
-            tracing::warn!("no metrics of replicated disks: {why}");
+            tracing::warn!("DRBD metrics are unavailable: {why}");
         }
         self.drbd_trouble = trouble;
     }
@@ -248,7 +248,7 @@ impl Metrics {
         if let Some(changed_s) = measured.changed_s {
             let family = Family::gauge(
                 "ha_cluster_pacemaker_config_last_change",
-                "When the configuration was changed last, in seconds since 1970.",
+                "Unix time of the last configuration change, in seconds.",
             );
             families.push(family.with(&[], changed_s as f64));
         }
@@ -268,7 +268,8 @@ impl Metrics {
         if lines >= MANY && tellers == Tellers::All && !self.is_long {
             self.is_long = true;
             tracing::warn!(
-                "each node serves {lines} lines about the cluster: `cluster = \"leader\"` below [metrics] leaves them to the leader"
+                "each node serves {lines} cluster-wide series: set `cluster = \"leader\"` in \
+                 [metrics] to serve them only on the leader"
             );
         }
     }
@@ -291,7 +292,7 @@ impl Metrics {
         let part = match made.await {
             Ok(families) => Part::new(families),
             Err(e) => {
-                tracing::error!("the CIB can't be read for metrics: {e}");
+                tracing::error!("failed to compute metrics from the CIB: {e}");
                 Part::default()
             }
         };
@@ -314,18 +315,18 @@ fn tells(tellers: Tellers, status: &ClusterStatus) -> bool {
 }
 
 fn up(yes: bool) -> Family {
-    let help = "Whether the daemon of this node answers.";
+    let help = "Whether this node's daemon is responding.";
     Family::gauge("systole_up", help).with(&[], f64::from(u8::from(yes)))
 }
 
 fn scraped(success: bool, took_ms: [u64; 2]) -> [Family; 2] {
     let mut successes = Family::gauge(
         "ha_cluster_scrape_success",
-        "Whether the daemon answered what this is made of.",
+        "Whether the daemon provided the data for this collector.",
     );
     let mut durations = Family::gauge(
         "ha_cluster_scrape_duration_seconds",
-        "How long it took to ask and to read the answer.",
+        "Time taken to query the daemon and process its response.",
     );
     for (collector, ms) in COLLECTORS.iter().zip(took_ms) {
         let labels = [("collector", *collector)];

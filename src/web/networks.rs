@@ -47,7 +47,9 @@ pub(super) fn allow(networks: &[String], from: IpAddr) -> Result<bool, String> {
     let mut found = false;
     for text in networks {
         let network = Network::read(text).ok_or_else(|| {
-            format!("`{text}` is no network: write 192.0.2.0/24 or 2001:db8::/32")
+            format!(
+                "`{text}` is not a valid network: use a form such as 192.0.2.0/24 or 2001:db8::/32"
+            )
         })?;
         found |= network.has(from);
     }

@@ -81,11 +81,12 @@ impl Outages {
     pub(super) fn families(&self, now: Mono) -> [Family; 2] {
         let mut away = Family::gauge(
             "systole_resource_down_seconds",
-            "For how long a resource that is meant to run has not; 0 while it does, or is not meant to.",
+            "Duration of the current outage of a resource that should be running; 0 if it runs or \
+             should not.",
         );
         let mut sum = Family::new(
             "systole_outage_seconds",
-            "The same, summed since this process started.",
+            "Total outage time of a resource since this process started.",
             Kind::Counter,
         );
         for (id, known) in &self.known {

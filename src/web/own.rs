@@ -29,7 +29,8 @@ pub(super) fn of_cib(cib: &Cib) -> Vec<Family> {
     let facts = facts_of(cib);
     let mut protection = Family::gauge(
         "systole_node_protection",
-        "What ends a lost node before others take over what it ran; 1 for the one that does.",
+        "Mechanism that stops a lost node before its resources are recovered; 1 for the one in \
+         effect.",
     );
     for node in show::protections(cib, &facts) {
         for by in PROTECTION {
@@ -39,7 +40,7 @@ pub(super) fn of_cib(cib: &Cib) -> Vec<Family> {
     }
     let mut devices = Family::gauge(
         "systole_fence_device_ok",
-        "Whether a fence device is watched, and its last monitor succeeded.",
+        "Whether a fence device is monitored and its last monitor succeeded.",
     );
     for (device, well) in show::fence_device_states(&facts) {
         devices.add(&[("device", &device)], flag(well));
@@ -48,7 +49,7 @@ pub(super) fn of_cib(cib: &Cib) -> Vec<Family> {
     let limited = moves.iter().filter(|it| it.until_s.is_some()).count();
     let moves = Family::gauge(
         "systole_moves",
-        "Moves and bans in force, by whether they end by themselves.",
+        "Number of active moves and bans, by whether they expire.",
     )
     .with(&[("lifetime", "limited")], limited as f64)
     .with(&[("lifetime", "forever")], (moves.len() - limited) as f64);
@@ -76,53 +77,53 @@ pub(super) fn of_status(status: &ClusterStatus) -> Vec<Family> {
     let mut families = vec![
         Family::gauge(
             "systole_cluster_info",
-            "The cluster, this node and its release; always 1.",
+            "Cluster name, node name and version; always 1.",
         )
         .with(&info, 1.0),
         gauge(
             "systole_quorate",
-            "Whether this node belongs to a majority.",
+            "Whether this node has quorum.",
             flag(status.quorate),
         ),
         gauge(
             "systole_alone",
-            "Whether this node acts alone, by no-quorum-policy.",
+            "Whether this node is acting on its own under no-quorum-policy.",
             flag(more["alone"] == true),
         ),
         gauge(
             "systole_leader",
-            "Whether this node leads.",
+            "Whether this node is the leader.",
             flag(status.leader == Some(status.me)),
         ),
         gauge(
             "systole_stopping",
-            "Whether this node is leaving.",
+            "Whether this node is shutting down.",
             flag(!more["leaving"].is_null()),
         ),
         Family::new(
             "systole_lease_near_misses",
-            "Times that less than a third of the lease was left when it was renewed.",
+            "Number of renewals at which less than a third of the run lease was left.",
             Kind::Counter,
         )
         .with(&[], number(&lease["near_misses"])),
         gauge(
             "systole_longest_pause_seconds",
-            "Longest time for which the thread that renews the lease did not get its turn.",
+            "Longest scheduling delay of the thread that renews the run lease.",
             seconds(number(&lease["longest_pause_ms"])),
         ),
         gauge(
             "systole_disk_busy_seconds",
-            "For how long the disk has been busy without getting anything done.",
+            "Time for which a disk write has been pending without progress.",
             seconds(number(&more["disk_busy_ms"])),
         ),
         gauge(
             "systole_in_vain_actions",
-            "Deeds that were done and are wanted again and again; known to the leader.",
+            "Number of completed actions that keep being rescheduled. Leader only.",
             in_vain as f64,
         ),
         gauge(
             "systole_trial_ends_timestamp_seconds",
-            "Until when a change waits to be confirmed; 0 if none does.",
+            "Deadline of the change awaiting confirmation; 0 if there is none.",
             status.trial.as_ref().map_or(0.0, |it| it.until_s as f64),
         ),
     ];
@@ -224,11 +225,11 @@ fn name_of(status: &ClusterStatus, id: crate::terms::NodeId) -> String {
 fn paths(status: &ClusterStatus) -> [Family; 2] {
     let mut up = Family::gauge(
         "systole_path_up",
-        "Whether another node answers at this address.",
+        "Whether a peer responds at this address.",
     );
     let mut round_trip = Family::gauge(
         "systole_path_round_trip_seconds",
-        "How long a question and its answer take on this path.",
+        "Round-trip time of this network path.",
     );
     for link in &status.links {
         let (peer, address) = (name_of(status, link.node), link.remote.ip().to_string());
@@ -247,7 +248,7 @@ fn paths(status: &ClusterStatus) -> [Family; 2] {
 fn certificates(status: &ClusterStatus) -> Family {
     let mut family = Family::gauge(
         "systole_certificate_expiry_timestamp_seconds",
-        "Until when a certificate is good.",
+        "Expiry time of a certificate.",
     );
     for certificate in &status.certificates {
         let node = name_of(status, certificate.node);
@@ -269,23 +270,24 @@ fn watchdog(dog: &Value) -> Vec<Family> {
     vec![
         gauge(
             "systole_watchdog_armed",
-            "Whether the watchdog resets this machine when it is not fed.",
+            "Whether the watchdog is armed to reset this node.",
             flag(timeout_s > 0.0),
         ),
         gauge(
             "systole_watchdog_timeout_seconds",
-            "After how long without food the watchdog resets this machine; 0 when it is not armed.",
+            "Time without a keepalive after which the watchdog resets this node; 0 if it is not \
+             armed.",
             timeout_s,
         ),
         Family::new(
             "systole_watchdog_near_misses",
-            "Times that the watchdog was fed after more than half of its timeout.",
+            "Number of watchdog keepalives sent after more than half of the timeout.",
             Kind::Counter,
         )
         .with(&[], number(&dog["near_misses"])),
         gauge(
             "systole_watchdog_longest_gap_seconds",
-            "Longest time between two feeds of the watchdog.",
+            "Longest interval between two watchdog keepalives.",
             seconds(number(&dog["longest_gap_ms"])),
         ),
     ]

@@ -44,7 +44,8 @@ pub(super) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
     let at = listener.local_addr().map_err(|e| e.to_string())?;
     match MetricsSettings::load(&paths) {
         Ok(settings) => tracing::info!(
-            "metrics at http://{at}/metrics for {}; `from` below [metrics] in {} lets others in",
+            "serving metrics at http://{at}/metrics to {}; to allow other clients, set `from` \
+             under [metrics] in {}",
             settings.from.join(", "),
             MetricsSettings::file(&paths).display()
         ),
@@ -190,11 +191,12 @@ fn admitted(paths: &Paths, from: IpAddr) -> Result<MetricsSettings, (StatusCode,
             let mut networks = settings.from;
             networks.push(from.to_canonical().to_string());
             let text = format!(
-                "This machine's metrics are not for {}. To let it in, write into {file}:\n\n[metrics]\nfrom = {networks:?}\n",
+                "Access to metrics from {} is not allowed. To allow it, add this to \
+                 {file}:\n\n[metrics]\nfrom = {networks:?}\n",
                 from.to_canonical()
             );
             Err((StatusCode::FORBIDDEN, text))
         }
-        Err(why) => Err(broken(format!("{file}: `from` below [metrics]: {why}"))),
+        Err(why) => Err(broken(format!("{file}: `from` in [metrics]: {why}"))),
     }
 }

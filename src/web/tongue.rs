@@ -121,11 +121,7 @@ pub(super) struct Choice {
 /// Stores the chosen language in a cookie and redirects back. Needs no JavaScript.
 pub(super) async fn choose(Query(choice): Query<Choice>) -> Response {
     let Some(tongue) = Tongue::called(&choice.speak) else {
-        return (
-            StatusCode::NOT_FOUND,
-            "the page does not speak that language\n",
-        )
-            .into_response();
+        return (StatusCode::NOT_FOUND, "unsupported language\n").into_response();
     };
     let back = choice.back.as_deref().and_then(own_place);
     let headers = [

@@ -56,10 +56,10 @@ fn every_view_renders_and_resists_injection() {
     node.ok("crm -w configure primitive one ocf:systole:Dummy params password=opensesame op monitor interval=10s");
     let web = Web::start(&node);
     for (path, expected) in [
-        ("/", "one runs."),
+        ("/", "one is running."),
         ("/resources", "No resource is down."),
         ("/resources/one", "one runs on n1"),
-        ("/nodes", "All nodes are there."),
+        ("/nodes", "All nodes are online."),
         ("/nodes/n1", "n1 is online."),
         ("/timeline", "start of one on n1"),
         ("/configuration", "primitive one ocf:systole:Dummy"),
@@ -146,7 +146,7 @@ fn unprivileged_local_user_has_only_acl_permissions() {
     // A user with partial read access sees that part, and a notice that it is partial.
     let said = ask();
     assert!(said.starts_with("HTTP/1.0 200"), "{said}");
-    for words in ["Access lists show you a part", "n1", "not shown to you"] {
+    for words in ["ACLs restrict your view", "n1", "hidden by ACLs"] {
         assert!(said.contains(words), "{words}: {said}");
     }
     node.ok("crm configure delete nobody");
@@ -154,7 +154,7 @@ fn unprivileged_local_user_has_only_acl_permissions() {
     node.ok("crm configure acl_target nobody all");
     let said = ask();
     assert!(said.starts_with("HTTP/1.0 200"), "{said}");
-    assert!(said.contains("knows you as <bdi>nobody</bdi>"), "{said}");
+    assert!(said.contains("Logged in as <bdi>nobody</bdi>"), "{said}");
 }
 
 /// A browser controlled through WebDriver.
@@ -269,15 +269,15 @@ fn browser_shows_a_failure_without_reloading() {
         }
         panic!("{sentence:?} is not there after 10 s, but {seen:?}");
     };
-    until_it_says("web runs.");
+    until_it_says("web is running.");
     browser.run("window.before = true");
     node.ok("crm_resource --fail -r web -N n1");
-    until_it_says("web does not run.");
+    until_it_says("web is not running.");
     node.ok("crm resource cleanup web");
-    until_it_says("web runs.");
+    until_it_says("web is running.");
     node.daemon.kill().expect("it is ours");
     node.daemon.wait().expect("it is ours");
-    until_it_says("The daemon on this machine does not answer.");
+    until_it_says("The daemon on this node is not responding.");
     assert_eq!(
         browser.run("return window.before"),
         true,

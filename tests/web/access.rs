@@ -50,7 +50,7 @@ fn keys(anna: &Browser) {
     anna.reads("#dialog #plan", &["crm resource move web"]);
     anna.tab_to("#dialog .do");
     anna.key(ENTER);
-    anna.reads("#moves", &["Wanted on"]);
+    anna.reads("#moves", &["Moved to"]);
     anna.tab_to("a[href='/resources/web/clear']");
     anna.key(ENTER);
     anna.reads("#dialog #plan", &["crm resource clear web"]);
@@ -84,7 +84,7 @@ fn no_script(stage: &Stage<'_>, anna: &Browser) {
     anna.press("a[href='/resources/web/move']");
     anna.reads("#plan", &["crm resource move web"]);
     anna.press("#plan-form .do");
-    anna.reads("#moves", &["Wanted on"]);
+    anna.reads("#moves", &["Moved to"]);
     anna.press("a[href='/resources/web/clear']");
     anna.press("#plan-form .do");
     anna.reads("#moves", &["None."]);
@@ -94,7 +94,7 @@ fn no_script(stage: &Stage<'_>, anna: &Browser) {
     anna.reads("#plan", &["cluster-delay=61s"]);
     anna.press("#plan input[name=confirm]");
     anna.press("#plan .do");
-    anna.reads("h1", &["The configuration is that of change"]);
+    anna.reads("h1", &["Current configuration: change"]);
     assert!(
         stage
             .crm(&["configure", "show"])

@@ -73,21 +73,24 @@ pub(crate) fn two() {
     patiently("the page", || anna.opens("/").then_some(()));
     anna.reads(
         "main",
-        &["No other clusters are named", "token --web --name overview"],
+        &[
+            "No other clusters are configured",
+            "token --web --name overview",
+        ],
     );
     std::fs::write(
         outside.join("systole.toml"),
         format!("[web]\nclusters = [\n{named}]\n"),
     )
     .unwrap();
-    anna.reads("h1", &["None of 2 clusters is down."]);
+    anna.reads("h1", &["None of the 2 clusters is down."]);
     anna.reads(
         "#clusters",
         &[
             "bank",
             "shop",
-            "till runs. If host1 fails",
-            "till runs. If host2 fails",
+            "till is running. If host1 fails",
+            "till is running. If host2 fails",
         ],
     );
 
@@ -95,7 +98,7 @@ pub(crate) fn two() {
     // healthy.
     let nowhere = ["configure", "location", "nowhere", "till", "-inf:", "host2"];
     clusters[1].crm("host2", &nowhere).unwrap();
-    anna.reads("h1", &["Of 2 clusters, 1 needs somebody now."]);
+    anna.reads("h1", &["1 of 2 clusters needs immediate attention."]);
     let first = "return document.querySelector('#clusters tbody tr').innerText";
     let first = || {
         anna.run(first, vec![])
@@ -104,17 +107,17 @@ pub(crate) fn two() {
             .to_owned()
     };
     assert!(
-        first().contains("shop") && first().contains("till does not run"),
+        first().contains("shop") && first().contains("till is not running"),
         "{}",
         first()
     );
     clusters[1]
         .crm("host2", &["configure", "delete", "nowhere"])
         .unwrap();
-    anna.reads("h1", &["None of 2 clusters is down."]);
+    anna.reads("h1", &["None of the 2 clusters is down."]);
     lab.crash("host2").unwrap();
-    anna.reads("h1", &["Of 2 clusters, 1 is not heard."]);
-    assert!(first().contains("has not answered since"), "{}", first());
+    anna.reads("h1", &["1 of 2 clusters is not responding."]);
+    assert!(first().contains("not responding since"), "{}", first());
     let html = anna.run("return document.documentElement.outerHTML", vec![]);
     assert!(
         !html.as_str().unwrap().contains("systole-web1"),

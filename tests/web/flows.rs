@@ -71,7 +71,7 @@ fn moved(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     let chosen = anna.run(chosen, vec![]);
     let chosen = chosen.as_str().unwrap();
     anna.press("#dialog .do");
-    anna.reads("#moves", &[&format!("Wanted on {chosen}"), "ends in"]);
+    anna.reads("#moves", &[&format!("Moved to {chosen}"), "expires in"]);
     anna.reads("h1", &["web", "runs on", chosen]);
     // Clear the move now, because its expiry would be a change that disturbs the following
     // workflows.
@@ -82,8 +82,8 @@ fn moved(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
 fn moved_no_more(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     stage.crm(&["resource", "move", "web", "host1", "for", "10s"]);
     anna.open("/resources/web");
-    anna.reads("#moves", &["Wanted on host1"]);
-    anna.loses("#moves", "Wanted on");
+    anna.reads("#moves", &["Moved to host1"]);
+    anna.loses("#moves", "Moved to");
     anna.reads("#moves", &["None."]);
 }
 
@@ -108,7 +108,7 @@ fn edited(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     anna.leave_by("#plan .do");
     // All users see the unconfirmed change, on any page.
     for who in [anna, jonas] {
-        who.reads("#trial", &["returns in", "a smaller network"]);
+        who.reads("#trial", &["rolls back in", "a smaller network"]);
     }
     assert!(
         stage
@@ -116,12 +116,12 @@ fn edited(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
             .contains("cidr_netmask=25")
     );
     jonas.press("#trial button[value=revert]");
-    jonas.loses("body", "returns in");
+    jonas.loses("body", "rolls back in");
     // Navigating away at once aborts the rollback request, which must not raise an alert. An alert
     // would block the browser here.
     jonas.open("/nodes");
     jonas.reads("h1", &[]);
-    anna.loses("body", "returns in");
+    anna.loses("body", "rolls back in");
     assert!(
         stage
             .crm(&["configure", "show", "vip"])
@@ -139,23 +139,23 @@ fn overtaken(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     );
     jonas.replace("resource-stickiness=100", "resource-stickiness=200");
     for who in [anna, jonas] {
-        who.reads("#plan", &["Commit", "What changes"]);
+        who.reads("#plan", &["Commit", "Configuration diff"]);
         who.press("#plan input[name=confirm]");
     }
     anna.press("#plan .do");
-    anna.reads("h1", &["The configuration is that of change"]);
+    anna.reads("h1", &["Current configuration: change"]);
     jonas.press("#plan .do");
-    jonas.reads("h1", &["was quicker"]);
+    jonas.reads("h1", &["committed first"]);
     jonas.reads("#plan", &["priority=7", "resource-stickiness=200"]);
     jonas.press("#plan button[name=merge]");
-    jonas.reads("h1", &["This interrupts nothing"]);
+    jonas.reads("h1", &["This causes no downtime"]);
     jonas.reads("#plan .diff", &["resource-stickiness=200"]);
     assert!(
         !jonas.text("#plan .diff").contains("priority"),
         "that is anna's"
     );
     jonas.press("#plan .do");
-    jonas.reads("h1", &["The configuration is that of change"]);
+    jonas.reads("h1", &["Current configuration: change"]);
     let now = stage.crm(&["configure", "show"]);
     let both = now.contains("priority=7") && now.contains("resource-stickiness=200");
     assert!(both, "{now}");
@@ -201,7 +201,7 @@ fn power_cut(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     anna.open("/timeline");
     anna.reads(
         "section.tile",
-        &["host2 was lost", "vip was away", "Outage"],
+        &["host2 was lost", "vip was down", "Outage"],
     );
     println!(
         "the page was {late:?} behind; the client saw {:.0} ms",
@@ -214,11 +214,11 @@ fn power_cut(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
 fn cut_off(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     stage.lab.cut("host3").unwrap();
     anna.open("/");
-    anna.reads("h1", &["Nothing can be decided"]);
+    anna.reads("h1", &["No quorum: "]);
     anna.open("/resources/vip");
-    anna.reads("#answer", &["There is no majority here"]);
+    anna.reads("#answer", &["This node has no quorum"]);
     let on = "return document.querySelectorAll('#answer .acts a').length";
     assert_eq!(anna.run(on, vec![]), 0, "all buttons are off");
     anna.open("/configuration");
-    anna.reads("#plan", &["There is no majority here"]);
+    anna.reads("#plan", &["This node has no quorum"]);
 }

@@ -21,7 +21,7 @@ pub(crate) fn take() {
     on_stage_in("normal", |stage| {
         let browser = stage.browser("host1");
         browser.open("/");
-        browser.reads("h1", &["All 2 services run"]);
+        browser.reads("h1", &["All 2 services are running"]);
         let views = [
             ("overview", "/"),
             ("resources", "/resources"),
@@ -43,11 +43,11 @@ pub(crate) fn take() {
         shoot(&browser, "plan", "/configuration", |browser| {
             browser.replace("cidr_netmask=24", "cidr_netmask=25");
             browser.replace("group web files shop", "");
-            browser.reads("#plan", &["What changes"]);
+            browser.reads("#plan", &["Configuration diff"]);
         });
         shoot(&browser, "error", "/configuration", |browser| {
             browser.replace("group web files shop", "group web files shpo");
-            browser.reads("#plan", &["To mend"]);
+            browser.reads("#plan", &["Error to fix"]);
         });
         on_trial(&browser);
         after_a_loss(stage, &browser);
@@ -63,7 +63,7 @@ pub(crate) fn take() {
 fn on_trial(browser: &Browser) {
     browser.open("/configuration");
     browser.replace("cidr_netmask=24", "cidr_netmask=25");
-    browser.reads("#plan", &["What changes"]);
+    browser.reads("#plan", &["Configuration diff"]);
     browser.type_in("#plan input[name=comment]", "a smaller network");
     browser.leave_by("#plan .do");
     browser.reads("#trial", &["a smaller network"]);
@@ -78,7 +78,7 @@ fn after_a_loss(stage: &Stage<'_>, browser: &Browser) {
     stage.lab.crash(lost).unwrap();
     browser.open("/");
     browser.reads("#needs", &[lost]);
-    browser.reads("h1", &["All 2 services run"]);
+    browser.reads("h1", &["All 2 services are running"]);
     shoot(browser, "lost", "/", |_| {});
     shoot(browser, "timeline", "/timeline", |_| {});
     let lost = format!("/nodes/{lost}");

@@ -64,7 +64,7 @@ impl Stage<'_> {
 fn note(stage: &Stage<'_>, anna: &Browser) {
     let link = stage.link("host1");
     anna.go(&link);
-    anna.reads("h1", &["All 2 services run"]);
+    anna.reads("h1", &["All 2 services are running"]);
     anna.forget();
     anna.go(&link);
     anna.reads("main", &["was used already", "systole token --web"]);
@@ -73,7 +73,7 @@ fn note(stage: &Stage<'_>, anna: &Browser) {
     let link = stage.link("host1");
     anna.type_in("#code", link.rsplit_once('=').unwrap().1);
     anna.press("button.do");
-    anna.reads("#filter", &["About"]);
+    anna.reads("#filter", &["Object"]);
     let about = "return document.querySelector('[name=about]').value";
     assert_eq!(anna.run(about, vec![]), "vip");
     anna.forget();
@@ -85,7 +85,7 @@ fn looking(stage: &Stage<'_>, anna: &Browser) {
     anna.go(&stage.at("host1", "/"));
     anna.type_in("#code", &token);
     anna.press("button.do");
-    anna.reads("h1", &["All 2 services run"]);
+    anna.reads("h1", &["All 2 services are running"]);
     for path in [
         "/resources/vip",
         "/nodes/host1",
@@ -93,7 +93,7 @@ fn looking(stage: &Stage<'_>, anna: &Browser) {
         "/configuration/changes/2",
     ] {
         anna.go(&stage.at("host1", path));
-        anna.reads("main", &["This token is for looking"]);
+        anna.reads("main", &["This token is read-only"]);
         let buttons =
             "return document.querySelectorAll('main :is(.do, [data-dialog], .acts button)').length";
         assert_eq!(anna.run(buttons, vec![]), 0, "{path}");
@@ -150,8 +150,8 @@ fn part(stage: &Stage<'_>, anna: &Browser) {
     }
     assert_eq!(told.code, 0, "{}", told.err);
     anna.go(told.out.lines().next().unwrap());
-    anna.reads("#answer", &["Access lists show you a part"]);
-    anna.reads("#services", &["files", "runs"]);
+    anna.reads("#answer", &["ACLs restrict your view"]);
+    anna.reads("#services", &["files", "is running"]);
     let all = "return document.documentElement.outerHTML";
     for path in [
         "/",
@@ -203,9 +203,9 @@ fn part(stage: &Stage<'_>, anna: &Browser) {
 fn lost(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     // Log in on both nodes.
     anna.go(&stage.link("host2"));
-    anna.reads("h1", &["All 2 services run"]);
+    anna.reads("h1", &["All 2 services are running"]);
     anna.go(&stage.link("host1"));
-    anna.reads("h1", &["All 2 services run"]);
+    anna.reads("h1", &["All 2 services are running"]);
     jonas.open("/");
     jonas.run(LISTENS, vec![]);
     anna.run(LISTENS, vec![]);
@@ -220,7 +220,10 @@ fn lost(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     stage.cluster.wait("two changes", 10_000, told).unwrap();
     let cut = Instant::now();
     stage.lab.crash("host1").unwrap();
-    anna.reads("#old:not([hidden])", &["This is old", "The same page on"]);
+    anna.reads(
+        "#old:not([hidden])",
+        &["This page is out of date", "Open this page on"],
+    );
     let late = cut.elapsed();
     assert!(late < Duration::from_secs(5), "old after {late:?}");
     let before = places(anna, "heard");

@@ -47,8 +47,13 @@ impl Ask {
     pub(super) fn number(&self, name: &str) -> Result<Option<u64>, Problem> {
         let read = |text: &str| {
             text.parse().map_err(|_| {
-                let detail = format!("{name}={text:?} is no number");
-                Problem::new(StatusCode::BAD_REQUEST, "usage", &detail, "write digits")
+                let detail = format!("{name}={text:?} is not a number");
+                Problem::new(
+                    StatusCode::BAD_REQUEST,
+                    "usage",
+                    &detail,
+                    "use a non-negative integer",
+                )
             })
         };
         self.given(name).map(read).transpose()
@@ -146,8 +151,8 @@ pub(super) fn read<T: DeserializeOwned>(value: Value) -> Result<T, Problem> {
 }
 
 fn unreadable(e: serde_json::Error) -> Problem {
-    let detail = format!("the JSON that was sent can't be read: {e}");
-    let cure = "GET /api/v1/ has an example of each";
+    let detail = format!("failed to parse the JSON request body: {e}");
+    let cure = "GET /api/v1/ shows an example of each request";
     Problem::new(StatusCode::BAD_REQUEST, "usage", &detail, cure)
 }
 
@@ -175,8 +180,8 @@ pub(super) fn shaped<T: DeserializeOwned>(value: Value) -> Result<T, Problem> {
 /// Reports a mismatch between `crm` output and an API type. This is a bug: both are in one binary,
 /// and a test compares them.
 fn unfit(e: serde_json::Error) -> Problem {
-    tracing::error!("an answer has no shape: {e}");
+    tracing::error!("failed to convert an API response: {e}");
     let status = StatusCode::INTERNAL_SERVER_ERROR;
-    let cure = "crm with --json says the same; please report it";
+    let cure = "use crm with --json instead, and please report this bug";
     Problem::new(status, "failed", &e.to_string(), cure)
 }

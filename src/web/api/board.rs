@@ -111,7 +111,7 @@ impl Board {
             Some((whole, changes.collect()))
         });
         let told = told.await.map_err(|e| e.to_string())?;
-        let (whole, changes) = told.ok_or("the status can't be worked out")?;
+        let (whole, changes) = told.ok_or("failed to compute the status")?;
         let state = Arc::new(State {
             index,
             whole,

@@ -36,18 +36,18 @@ pub(super) fn page() -> String {
         html lang="en" {
             head { meta charset="utf-8"; title { "Systole: /api/v1" } }
             body {
-                h1 { "What programs can ask" }
+                h1 { "REST API" }
                 p {
-                    "Every answer is JSON with the same content as that of the command beside it. "
-                    a href="openapi.json" { "openapi.json" } " describes it, "
-                    a href="events" { "events" } " tells what changes, "
+                    "Each response is JSON with the same content as the equivalent command. "
+                    a href="openapi.json" { "openapi.json" } " describes the API, "
+                    a href="events" { "events" } " streams changes, and "
                     code { "health" } " is for load balancers."
                 }
                 @for route in ROUTES {
                     h2 { (route.method.as_str()) " " (route.path) }
-                    p { (route.what) ". The same in a shell: " code { (route.like) } }
+                    p { (route.what) ". Equivalent command: " code { (route.like) } }
                     pre { (curl(route)) }
-                    @if !route.gives.is_empty() { p { "Answers " code { (route.gives) } "." } }
+                    @if !route.gives.is_empty() { p { "Returns " code { (route.gives) } "." } }
                 }
             }
         }

@@ -123,8 +123,8 @@ async fn openapi() -> Response {
 }
 
 async fn nothing() -> Problem {
-    let detail = "there is nothing at this address";
-    let cure = "GET /api/v1/ lists all addresses";
+    let detail = "no such endpoint";
+    let cure = "GET /api/v1/ lists all endpoints";
     Problem::new(StatusCode::NOT_FOUND, "no-such", detail, cure)
 }
 
@@ -145,12 +145,12 @@ fn refused((status, text): (StatusCode, String)) -> Problem {
 }
 
 fn no_daemon(why: &str) -> Problem {
-    let cure = "systemctl start systole; another node of the cluster answers, too";
+    let cure = "run systemctl start systole, or send the request to another cluster node";
     Failure::new(CrmExit::DISCONNECTED, why).cure(cure).into()
 }
 
 fn busy(detail: &str) -> Problem {
-    let cure = "try it again in a moment, or use crm in a shell";
+    let cure = "retry in a moment, or use crm in a shell";
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "busy", detail, cure)
 }
 
@@ -174,7 +174,7 @@ async fn listen(State(site): State<Arc<Site>>, visit: Visit, headers: HeaderMap)
         return hints(&site.pages);
     }
     let Some(news) = site.pages.listen() else {
-        return busy("too many pages and programs listen to this node").into_response();
+        return busy("too many event streams are open on this node").into_response();
     };
     let heard = headers.get("last-event-id");
     let heard = heard.and_then(|id| id.to_str().ok()?.parse().ok());
@@ -186,7 +186,7 @@ async fn listen(State(site): State<Arc<Site>>, visit: Visit, headers: HeaderMap)
 pub(super) fn hints(pages: &Arc<Pages>) -> Response {
     match pages.listen() {
         Some(news) => hints::stream(Arc::clone(pages), news),
-        None => busy("too many pages and programs listen to this node").into_response(),
+        None => busy("too many event streams are open on this node").into_response(),
     }
 }
 
@@ -247,8 +247,8 @@ async fn answered(
             _ => version.clone(),
         };
         if expected.is_some_and(|wanted| wanted != "*" && wanted != now.as_str()) {
-            let detail = format!("the configuration is {now} now");
-            let cure = "look at it again";
+            let detail = format!("the configuration has changed to version {now}");
+            let cure = "read the configuration again and retry";
             let status = StatusCode::PRECONDITION_FAILED;
             return Err(Problem::new(status, "old-version", &detail, cure));
         }
@@ -270,16 +270,21 @@ async fn received(route: &Route, body: Body) -> Result<Vec<u8>, Problem> {
     };
     let body = tokio::time::timeout(PATIENCE, to_bytes(body, most)).await;
     let body = body.map_err(|_| {
-        let detail = "what was announced did not arrive within 30 s";
-        Problem::new(StatusCode::REQUEST_TIMEOUT, "late", detail, "send it again")
+        let detail = "the request body did not arrive within 30 s";
+        Problem::new(
+            StatusCode::REQUEST_TIMEOUT,
+            "late",
+            detail,
+            "retry the request",
+        )
     })?;
     let body = body.map_err(|_| {
-        let detail = format!("more was sent than {most} bytes, or it broke off");
+        let detail = format!("the request body exceeds {most} bytes or is incomplete");
         Problem::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             "too-large",
             &detail,
-            "send less",
+            "send less data",
         )
     })?;
     Ok(body.into())
@@ -296,10 +301,10 @@ async fn done(
         Work::Foresees => &site.forecasts,
         Work::Changes => &site.changes,
     };
-    let late = || busy("it was not done within 30 s");
+    let late = || busy("the request did not complete within 30 s");
     let end = tokio::time::Instant::now() + PATIENCE;
     let place = tokio::time::timeout_at(end, Arc::clone(places).acquire_owned()).await;
-    let place = place.map_err(|_| busy("nothing was done: too much else is under way"))?;
+    let place = place.map_err(|_| busy("request not executed: too many requests in progress"))?;
     let all = async {
         let (done, waits) = oneshot::channel();
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
@@ -314,7 +319,7 @@ async fn done(
     match tokio::time::timeout_at(end, all).await {
         Ok(answer) => answer,
         Err(_) if route.work == Work::Changes => {
-            let said = r#"{"under_way": true, "notes": ["it takes longer than 30 s and goes on: GET /api/v1/status"]}"#;
+            let said = r#"{"under_way": true, "notes": ["still in progress after 30 s: see GET /api/v1/status"]}"#;
             let kind = [(header::CONTENT_TYPE, "application/json")];
             Ok((StatusCode::ACCEPTED, kind, said).into_response())
         }

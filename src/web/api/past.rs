@@ -156,8 +156,8 @@ pub(super) fn one(ask: &mut Ask) -> Result<Answer, Problem> {
 fn kept(ask: &mut Ask) -> Result<Saved, Problem> {
     let (node, number) = (ask.word("node").to_owned(), ask.word("number"));
     let name = Name::parse(number).ok_or_else(|| {
-        Failure::usage(format!("{number:?} is no transition"))
-            .cure("write its number, or its `input` as GET /api/v1/transitions lists them")
+        Failure::usage(format!("{number:?} is not a transition"))
+            .cure("use its number, or its `input` as listed by GET /api/v1/transitions")
     })?;
     Ok(kept::fetch(&mut ask.seen, &node, name)?)
 }
@@ -188,8 +188,8 @@ pub(super) fn change(ask: &mut Ask) -> Result<Answer, Problem> {
     let word = ask.word("number").to_owned();
     let number = |text: &str| {
         text.parse::<u64>().map_err(|_| {
-            Failure::usage(format!("{text:?} is no number of a change"))
-                .cure("GET /api/v1/changes lists them; 5..7 is the difference of two")
+            Failure::usage(format!("{text:?} is not a change number"))
+                .cure("GET /api/v1/changes lists the changes; use 5..7 for the diff between two")
         })
     };
     let Some((from, to)) = word.split_once("..") else {

@@ -222,7 +222,7 @@ pub(super) fn make(ask: &mut Ask) -> Result<Answer, Problem> {
 pub(super) fn roll_back(ask: &mut Ask) -> Result<Answer, Problem> {
     let word = ask.word("number").to_owned();
     let number = word.parse().map_err(|_| {
-        Failure::usage(format!("{word:?} is no number of a change"))
+        Failure::usage(format!("{word:?} is not a change number"))
             .cure("GET /api/v1/changes lists them")
     })?;
     let mut terms: Under = ask.sent()?;
@@ -270,8 +270,8 @@ impl Deed {
         let Some((name, _)) = wrong.into_iter().find(|it| it.1) else {
             return Ok(());
         };
-        let text = format!("nothing was done: {action} takes no {name:?}");
-        let cure = "leave it out; \"dry_run\": true shows what is done";
+        let text = format!("nothing was done: {action} does not accept {name:?}");
+        let cure = "omit the field; use \"dry_run\": true to preview the action";
         Err(Failure::usage(text).cure(cure).into())
     }
 }
@@ -325,9 +325,9 @@ pub(super) fn node(ask: &mut Ask) -> Result<Answer, Problem> {
 }
 
 fn unknown(word: &str, known: &str) -> Problem {
-    let text = format!("there is no action {word:?}");
+    let text = format!("unknown action {word:?}");
     let failure = Failure::new(crate::terms::CrmExit::NO_SUCH, text);
-    failure.cure(format!("there are: {known}")).into()
+    failure.cure(format!("valid actions: {known}")).into()
 }
 
 pub(super) fn place(ask: &mut Ask) -> Result<Answer, Problem> {
@@ -351,7 +351,7 @@ pub(super) fn clear(ask: &mut Ask) -> Result<Answer, Problem> {
     let wanted = ask.word("id").to_owned();
     let mut moves = whole(ask)?.moves.into_iter();
     let found = moves.find(|it| it.id == wanted).ok_or_else(|| {
-        let text = format!("no move or ban is called {wanted:?}");
+        let text = format!("no move or ban has the id {wanted:?}");
         Failure::new(crate::terms::CrmExit::NO_SUCH, text).cure("GET /api/v1/moves lists them")
     })?;
     let deed = RscDeed::Clear { node: found.node };

@@ -91,44 +91,44 @@ fn lines(text: &str) -> Vec<String> {
 /// Maps a `crm` exit status to an HTTP status, problem type and title.
 fn kind(exit: CrmExit) -> (StatusCode, &'static str, &'static str) {
     match exit {
-        CrmExit::USAGE => (StatusCode::BAD_REQUEST, "usage", "It was not asked rightly"),
+        CrmExit::USAGE => (StatusCode::BAD_REQUEST, "usage", "Invalid request"),
         CrmExit::DATA | CrmExit::CONFIG => (
             StatusCode::UNPROCESSABLE_ENTITY,
             "configuration",
-            "Something is wrong in what was sent",
+            "Invalid configuration or data",
         ),
         CrmExit::INSUFFICIENT_PRIV | CrmExit::PERMISSION => {
-            (StatusCode::FORBIDDEN, "no-right", "This user may not do it")
+            (StatusCode::FORBIDDEN, "no-right", "Permission denied")
         }
         CrmExit::NO_SUCH | CrmExit::NO_HOST | CrmExit::NO_INPUT => {
-            (StatusCode::NOT_FOUND, "no-such", "There is no such thing")
+            (StatusCode::NOT_FOUND, "no-such", "Not found")
         }
         CrmExit::OLD => (
             StatusCode::PRECONDITION_FAILED,
             "old-version",
-            "The configuration is another one by now",
+            "The configuration has changed",
         ),
-        CrmExit::UNSAFE => (StatusCode::CONFLICT, "unsafe", "It has a risk"),
-        CrmExit::EXISTS => (StatusCode::CONFLICT, "exists", "It is there already"),
-        CrmExit::MULTIPLE => (StatusCode::CONFLICT, "several", "Several are meant by it"),
-        CrmExit::QUORUM => (
-            StatusCode::SERVICE_UNAVAILABLE,
-            "no-quorum",
-            "This node belongs to no majority",
-        ),
+        CrmExit::UNSAFE => (StatusCode::CONFLICT, "unsafe", "Unsafe operation"),
+        CrmExit::EXISTS => (StatusCode::CONFLICT, "exists", "Already exists"),
+        CrmExit::MULTIPLE => (StatusCode::CONFLICT, "several", "Multiple objects match"),
+        CrmExit::QUORUM => (StatusCode::SERVICE_UNAVAILABLE, "no-quorum", "No quorum"),
         CrmExit::DISCONNECTED => (
             StatusCode::SERVICE_UNAVAILABLE,
             "no-daemon",
-            "The daemon of this node does not answer",
+            "The local daemon is not responding",
         ),
         CrmExit::TEMPORARY => (
             StatusCode::SERVICE_UNAVAILABLE,
             "busy",
-            "Too much is under way",
+            "Too many requests in progress",
         ),
-        CrmExit::TIMEOUT => (StatusCode::GATEWAY_TIMEOUT, "timeout", "It took too long"),
-        CrmExit::ERROR => (StatusCode::CONFLICT, "refused", "It was not done"),
-        _ => (StatusCode::INTERNAL_SERVER_ERROR, "failed", "It failed"),
+        CrmExit::TIMEOUT => (StatusCode::GATEWAY_TIMEOUT, "timeout", "Timed out"),
+        CrmExit::ERROR => (StatusCode::CONFLICT, "refused", "Request rejected"),
+        _ => (
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "failed",
+            "Request failed",
+        ),
     }
 }
 
@@ -163,8 +163,8 @@ impl From<Refusal> for Problem {
                 let mut problem = Self::new(
                     StatusCode::CONFLICT,
                     "another-plan",
-                    "nothing was changed: what the cluster would do is not what was shown any more",
-                    "look at `plan`, and send its version and digest",
+                    "nothing was changed: the plan differs from the one that was reviewed",
+                    "review `plan`, then resend with its version and digest",
                 );
                 problem.0.exit = CrmExit::OLD.0;
                 problem.0.plan = Some(plan);

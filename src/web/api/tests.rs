@@ -80,7 +80,7 @@ fn content(route: &Route) -> Value {
 
 fn described() -> Value {
     let problem = json!({
-        "description": "It was not done",
+        "description": "The request failed",
         "content": { "application/problem+json": { "schema": reference("Problem") } },
     });
     let mut paths = Map::new();
@@ -97,10 +97,10 @@ fn described() -> Value {
             .collect();
         let mut one = json!({
             "summary": route.what,
-            "description": format!("The same in a shell: `{}`", route.like),
+            "description": format!("Equivalent command: `{}`", route.like),
             "parameters": names,
             "responses": {
-                "200": { "description": "It is so", "content": content(route) },
+                "200": { "description": "Success", "content": content(route) },
                 "default": problem,
             },
         });
@@ -129,9 +129,7 @@ fn openapi_document_matches_the_types() {
     let text = format!("{:#}\n", described());
     if text != index::OPENAPI {
         std::fs::write(FILE, text).expect("the checkout can be written");
-        panic!(
-            "the types are others than openapi.json says: it was written anew, look at it and keep it"
-        );
+        panic!("openapi.json did not match the types and was regenerated: review and commit it");
     }
 }
 

@@ -28,7 +28,8 @@ impl Time {
     /// Shows the expected format.
     pub(super) fn seconds(text: &str) -> Result<i64, String> {
         let read: Result<jiff::Timestamp, _> = text.parse();
-        let wrong = |_| format!("{text:?} is no time: write it as 2026-12-24T12:29:03Z");
+        let wrong =
+            |_| format!("{text:?} is not a valid time: use the format 2026-12-24T12:29:03Z");
         read.map(jiff::Timestamp::as_second).map_err(wrong)
     }
 }

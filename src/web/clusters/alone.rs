@@ -33,7 +33,10 @@ pub(in crate::web) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Res
     let here = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);
     let listener = bind(Some(listen.unwrap_or(here))).await?;
     let at = listener.local_addr().map_err(|e| e.to_string())?;
-    tracing::info!("all clusters are at http://localhost:{}", at.port());
+    tracing::info!(
+        "serving the cluster overview at http://localhost:{}",
+        at.port()
+    );
     let site = Arc::new(Site {
         clusters: Arc::default(),
         pages: Arc::new(Pages::new()),

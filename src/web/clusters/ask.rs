@@ -58,13 +58,16 @@ fn parts(address: &str) -> (&str, u16) {
 pub(super) async fn ask(at: &ClusterAt) -> Result<(String, Told), String> {
     let file = at.token_file.display();
     let text = tokio::fs::read_to_string(&at.token_file).await;
-    let text = text.map_err(|e| format!("its token can't be read from {file}: {e}"))?;
+    let text = text.map_err(|e| format!("failed to read the token from {file}: {e}"))?;
     let token = text.lines().find(|line| line.starts_with(TOKEN));
     let token = token.ok_or_else(|| {
-        format!("{file} has no token: `systole token --web --name NAME --scope read` makes one")
+        format!(
+            "{file} contains no token: create one with `systole token --web --name NAME --scope \
+             read`"
+        )
     })?;
     let trusts = Arc::new(trusts(&text)?);
-    let (mut cut_off, mut why) = (None, "the settings name no address of it".to_owned());
+    let (mut cut_off, mut why) = (None, "no address is configured for this cluster".to_owned());
     for address in &at.addresses {
         let told = timeout(PATIENCE, one(address, token.trim(), &trusts)).await;
         match told.unwrap_or_else(|_| Err(format!("no answer within {} s", PATIENCE.as_secs()))) {
@@ -109,7 +112,10 @@ async fn one(address: &str, token: &str, trusts: &Arc<ClientConfig>) -> Result<T
         .connect(known, stream)
         .await;
     let stream = stream.map_err(|e| {
-        format!("{e}; `systole token --web --authority` there prints what the token's file has to hold, too")
+        format!(
+            "{e}; add the output of `systole token --web --authority` on that cluster to the \
+             token file"
+        )
     })?;
     let question = Request::get("/answer")
         .header(HOST, format!("{host}:{port}"))
@@ -125,7 +131,7 @@ async fn one(address: &str, token: &str, trusts: &Arc<ClientConfig>) -> Result<T
         let answer = answer.map_err(|e| e.to_string())?;
         let status = answer.status();
         let body = to_bytes(Body::new(answer.into_body()), BYTES).await;
-        let body = body.map_err(|e| format!("it broke off: {e}"))?;
+        let body = body.map_err(|e| format!("failed to read the response: {e}"))?;
         read(status, &String::from_utf8_lossy(&body))
     };
     tokio::pin!(talk, connection);
@@ -139,10 +145,10 @@ async fn one(address: &str, token: &str, trusts: &Arc<ClientConfig>) -> Result<T
 fn read(status: StatusCode, body: &str) -> Result<Told, String> {
     match status {
         StatusCode::OK => {
-            serde_json::from_str(body).map_err(|e| format!("its answer can't be read: {e}"))
+            serde_json::from_str(body).map_err(|e| format!("failed to parse the response: {e}"))
         }
-        StatusCode::SERVICE_UNAVAILABLE => Err("the daemon there does not answer".to_owned()),
-        StatusCode::NOT_FOUND => Err("its release is too old for this".to_owned()),
+        StatusCode::SERVICE_UNAVAILABLE => Err("the remote daemon is not responding".to_owned()),
+        StatusCode::NOT_FOUND => Err("the remote release is too old to support this".to_owned()),
         _ => {
             let problem: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
             let why = problem["detail"].as_str().unwrap_or_default();
@@ -153,7 +159,9 @@ fn read(status: StatusCode, body: &str) -> Result<Told, String> {
                 why
             };
             let status = status.as_u16();
-            Err(format!("it answers {status} {why}").trim_end().to_owned())
+            Err(format!("request failed with HTTP {status} {why}")
+                .trim_end()
+                .to_owned())
         }
     }
 }
@@ -191,7 +199,7 @@ mod tests {
             ),
             (403, "this page is not for you\n", "not for you"),
             (503, "<!doctype html>", "daemon"),
-            (200, r#"{"clus"#, "can't be read"),
+            (200, r#"{"clus"#, "failed to parse"),
         ] {
             let status = StatusCode::from_u16(status).expect("a status");
             let told = read(status, body).expect_err(body);

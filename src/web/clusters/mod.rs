@@ -116,11 +116,11 @@ impl Clusters {
                     }
                 }
                 Err(why) if why != said => {
-                    tracing::warn!("other clusters are not asked: {why}");
+                    tracing::warn!("cannot poll other clusters: {why}");
                     {
                         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
                         for it in all.iter_mut() {
-                            let why = "this machine's settings can't be read: its log says why";
+                            let why = "failed to read this host's settings: see its log";
                             *it = it.clone().after(Err(why.to_owned()), wall_s());
                         }
                     }

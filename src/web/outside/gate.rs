@@ -172,7 +172,7 @@ impl Gate {
         let listener = match &way {
             Way::Shown(shown) if head.uri.path() == "/api/v1/events" => {
                 let listener = Listener::of(&self.streams, &shown.caller.user);
-                let why = "8 pages of one user are told of changes, and no more: close one";
+                let why = "the limit of 8 live pages per user is reached: close one";
                 Some(listener.ok_or_else(|| later(why, 10))?)
             }
             _ => None,
@@ -182,7 +182,7 @@ impl Gate {
         let request = bounded(head, body).await?;
         let answer = self.routes.clone().oneshot(request);
         let answer = tokio::time::timeout(ANSWER, answer).await.map_err(|_| {
-            let why = format!("there was no answer within {} s", ANSWER.as_secs());
+            let why = format!("the request timed out after {} s", ANSWER.as_secs());
             refused(StatusCode::SERVICE_UNAVAILABLE, &why)
         })?;
         let mut answer = answer.into_response();
@@ -209,7 +209,8 @@ impl Gate {
         let asked = &self.asked;
         let mut asked = asked.lock().unwrap_or_else(PoisonError::into_inner);
         if !asked.take(who, Mono::now()) {
-            let why = "at most 20 requests are answered in a second, and 60 at once: ask again in a second";
+            let why =
+                "rate limit exceeded (20 requests per second, bursts of 60): retry in a second";
             return Err(later(why, 1));
         }
         drop(asked);
@@ -225,11 +226,12 @@ impl Gate {
             Ok(false) => {
                 from.push(who.to_string());
                 let why = format!(
-                    "this machine's page is not for {who}. To let it come, write into {file}:\n\n[web]\nfrom = {from:?}"
+                    "access from {who} is not allowed. To allow it, add this to \
+                     {file}:\n\n[web]\nfrom = {from:?}"
                 );
                 Err(Stop::new(StatusCode::FORBIDDEN, why))
             }
-            Err(why) => Err(broken(format!("{file}: `from` below [web]: {why}"))),
+            Err(why) => Err(broken(format!("{file}: `from` in [web]: {why}"))),
         }
     }
 
@@ -241,8 +243,8 @@ impl Gate {
             return Ok(());
         }
         let why = format!(
-            "this machine is not called `{authority}`, but {}. Another name for it goes into {}, below [web]: names = [\"NAME\"]; \
-             then run: systemctl restart systole-web",
+            "unknown host name `{authority}`; this machine accepts {}. To add a name, edit {} and \
+             set names = [\"NAME\"] in [web], then run: systemctl restart systole-web",
             names.join(", "),
             MetricsSettings::file(&self.paths).display()
         );
@@ -252,7 +254,7 @@ impl Gate {
     /// Authenticates the request. Also returns a renewed token for the browser, if one was issued.
     async fn known(&self, who: IpAddr, head: &Parts) -> Result<(Way, Option<Hidden>), Response> {
         let Some((ticket, by_browser)) = shown(&head.headers) else {
-            return Err(turned_away(head, "nobody is logged in"));
+            return Err(turned_away(head, "no credentials were provided"));
         };
         self.may_try(who)?;
         let asked = GuestAsk::Whose {
@@ -270,12 +272,13 @@ impl Gate {
                 return Err(turned_away(head, &why));
             }
             Err(Refusal::Trouble(why)) => {
-                tracing::warn!("whose ticket somebody shows can't be told: {why}");
+                tracing::warn!("failed to verify an access token: {why}");
                 return Ok((Way::Unknown, None));
             }
         };
         if guest.scope == Scope::Metrics && head.uri.path() != "/metrics" {
-            let why = "this token is for /metrics alone: `systole token --web --name NAME --scope read` makes one for the rest";
+            let why = "this token is only valid for /metrics: create one for other paths with `systole \
+                 token --web --name NAME --scope read`";
             return Err(refused(StatusCode::FORBIDDEN, why));
         }
         let shown = Shown {
@@ -293,7 +296,7 @@ impl Gate {
         match wrong.has(who, Mono::now()) {
             true => Ok(()),
             false => Err(later(
-                "at most 10 wrong codes or tokens are heard in a minute: wait for a few seconds",
+                "the limit of 10 wrong codes or tokens per minute is reached: wait a few seconds",
                 6,
             )),
         }
@@ -310,7 +313,7 @@ impl Gate {
         match self.ask(ask, PATIENCE).await? {
             GuestTold::Guest(guest) => Ok(guest),
             _ => Err(Refusal::Trouble(
-                "the daemon answered something else".into(),
+                "unexpected response from the daemon".into(),
             )),
         }
     }
@@ -336,7 +339,7 @@ impl Gate {
                 Err(Refusal::Denied(message))
             }
             AdminAnswer::Failed { message, .. } => Err(trouble(message)),
-            _ => Err(trouble("the daemon answered something else".into())),
+            _ => Err(trouble("unexpected response from the daemon".into())),
         }
     }
 }
@@ -389,13 +392,16 @@ async fn bounded(head: Parts, body: Body) -> Result<Request, Response> {
         Ok(Ok(body)) => Ok(Request::from_parts(head, Body::from(body))),
         Ok(Err(_)) => {
             let why = format!(
-                "at most {} KiB are taken here, and this was more or was cut off",
+                "the request body exceeds {} KiB or is incomplete",
                 most >> 10
             );
             Err(refused(StatusCode::PAYLOAD_TOO_LARGE, &why))
         }
         Err(_) => {
-            let why = format!("it did not arrive within {} s", ARRIVAL.as_secs());
+            let why = format!(
+                "the request body did not arrive within {} s",
+                ARRIVAL.as_secs()
+            );
             Err(refused(StatusCode::REQUEST_TIMEOUT, &why))
         }
     }
@@ -418,10 +424,11 @@ fn turned_away(head: &Parts, why: &str) -> Response {
     let cure = "systole token --web --name NAME";
     let problem = serde_json::json!({
         "type": "urn:systole:problem:no-proof",
-        "title": "log in first",
+        "title": "Authentication required",
         "status": 401,
         "detail": why,
-        "cure": [format!("`{cure}` on one of the machines prints a token; send it as: Authorization: Bearer TOKEN")],
+        "cure": [format!("create a token with `{cure}` on a cluster node, and send it as: Authorization: \
+             Bearer TOKEN")],
     });
     let headers = [
         (header::WWW_AUTHENTICATE, "Bearer"),

@@ -56,19 +56,21 @@ pub(super) async fn login(gate: &Gate, who: IpAddr, head: Parts, body: Body) -> 
         // Link checkers must not consume the code.
         Method::HEAD => String::new(),
         Method::POST if !is_own(&head) => {
-            return refused(
-                StatusCode::FORBIDDEN,
-                "this code was sent by a page of somebody else",
-            );
+            return refused(StatusCode::FORBIDDEN, "cross-site login request rejected");
         }
         Method::POST => match to_bytes(body, BYTES).await {
             Ok(form) => String::from_utf8_lossy(&form).into_owned(),
-            Err(_) => return refused(StatusCode::PAYLOAD_TOO_LARGE, "a code is shorter"),
+            Err(_) => {
+                return refused(
+                    StatusCode::PAYLOAD_TOO_LARGE,
+                    "the login request is too large",
+                );
+            }
         },
         _ => {
             return refused(
                 StatusCode::METHOD_NOT_ALLOWED,
-                "the login takes GET and POST",
+                "the login page accepts only GET and POST",
             );
         }
     };
@@ -93,7 +95,7 @@ pub(super) async fn login(gate: &Gate, who: IpAddr, head: Parts, body: Body) -> 
                 say,
                 StatusCode::SERVICE_UNAVAILABLE,
                 to,
-                Some(&crm("the daemon made no ticket")),
+                Some(&crm("the daemon did not issue an access token")),
             ),
         },
         Err(Refusal::Denied(why)) => {
@@ -115,7 +117,8 @@ async fn with_token(say: Tongue, gate: &Gate, who: IpAddr, token: &str, to: &str
     };
     match gate.guest(asked).await {
         Ok(guest) if guest.scope == Scope::Metrics => {
-            let why = "this token is for /metrics alone: `systole token --web --name NAME --scope read` makes one for the page";
+            let why = "this token is only valid for /metrics: create one for the web UI with `systole \
+                 token --web --name NAME --scope read`";
             form(say, StatusCode::FORBIDDEN, to, Some(&crm(why)))
         }
         Ok(_) => welcome(say, set(&ticket.0, TOKEN_LASTS_S), to),
@@ -142,7 +145,7 @@ pub(super) fn again(say: Tongue, to: &str) -> Response {
 pub(super) async fn logout(gate: &Gate, head: &Parts) -> Response {
     let say = Tongue::asked(&head.headers);
     if head.method == Method::POST && !is_own(head) {
-        let why = "a page of somebody else wanted to log you out, and you were not";
+        let why = "cross-site logout request rejected; you are still logged in";
         return refused(StatusCode::FORBIDDEN, why);
     }
     if head.method != Method::POST {
@@ -151,7 +154,7 @@ pub(super) async fn logout(gate: &Gate, head: &Parts) -> Response {
     if let Some((ticket, _)) = shown(&head.headers)
         && let Err(Refusal::Trouble(why)) = gate.ask(GuestAsk::Leave(ticket), PATIENCE).await
     {
-        tracing::warn!("a session ends for its browser alone: {why}");
+        tracing::warn!("failed to revoke a session; only its cookie was cleared: {why}");
     }
     let mut answer = form(
         say,

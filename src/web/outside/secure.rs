@@ -50,16 +50,16 @@ pub(in crate::web) async fn keep(paths: Paths, routes: Router) {
     let settings = match WebSettings::load(&paths) {
         Ok(settings) if settings.is_open() => settings,
         Ok(_) => return,
-        Err(e) => return tracing::error!("the page is for this machine alone: {e}"),
+        Err(e) => return tracing::error!("remote access to the web UI is disabled: {e}"),
     };
     let gate = Arc::new(Gate::new(&paths, routes));
     let (mut site, mut config) = first(&gate).await;
     let (listener, at) = match bind(&settings).await {
         Ok(bound) => bound,
-        Err(why) => return tracing::error!("the page is for this machine alone: {why}"),
+        Err(why) => return tracing::error!("remote access to the web UI is disabled: {why}"),
     };
     tracing::info!(
-        "the page is at https://{at} for who has a ticket: `systole token --web` makes one"
+        "serving the web UI at https://{at}; create a login link with `systole token --web`"
     );
     let (places, told) = (
         Arc::new(Semaphore::new(CONNECTIONS)),
@@ -72,7 +72,7 @@ pub(in crate::web) async fn keep(paths: Paths, routes: Router) {
                 Ok((stream, peer)) => Some((stream, peer)),
                 Err(e) => {
                     // This usually means that file descriptors are exhausted.
-                    tracing::warn!("a connection to the page was not taken: {e}");
+                    tracing::warn!("failed to accept a web UI connection: {e}");
                     sleep(Duration::from_millis(100)).await;
                     None
                 }
@@ -82,7 +82,7 @@ pub(in crate::web) async fn keep(paths: Paths, routes: Router) {
                 match certified(&gate, Some(&site)).await {
                     Ok(Some(new)) => (site, config) = new,
                     Ok(None) => {}
-                    Err(why) => tracing::debug!("the page keeps its certificate: {why}"),
+                    Err(why) => tracing::debug!("failed to renew the web UI certificate; keeping the current one: {why}"),
                 }
                 None
             }
@@ -132,7 +132,7 @@ async fn first(gate: &Gate) -> (Site, Arc<ServerConfig>) {
             Ok(Some(found)) => return found,
             Ok(None) => {}
             Err(why) if why != said => {
-                tracing::warn!("the page waits for its certificate: {why}");
+                tracing::warn!("waiting for the web UI certificate: {why}");
                 said = why;
             }
             Err(_) => {}
@@ -149,7 +149,7 @@ async fn certified(
     let patience = if known.is_some() { LOOKING } else { MAKING };
     let site = match gate.ask(GuestAsk::Site, patience).await {
         Ok(GuestTold::Site(site)) => site,
-        Ok(_) => return Err("the daemon answered something else".into()),
+        Ok(_) => return Err("unexpected response from the daemon".into()),
         Err(Refusal::Denied(why) | Refusal::Trouble(why)) => return Err(why),
     };
     if known == Some(&site) {
@@ -163,18 +163,20 @@ async fn certified(
 /// Returns the TLS configuration, and the host names in the certificate.
 pub(super) fn config(site: &Site) -> Result<(Arc<ServerConfig>, Vec<String>), String> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(site.chain.as_bytes()).collect();
-    let chain = chain.map_err(|e| format!("the page's certificate can't be read: {e}"))?;
+    let chain = chain.map_err(|e| format!("failed to parse the web UI certificate: {e}"))?;
     let names = chain.first().map(|it| names_in(it)).unwrap_or_default();
     if names.is_empty() {
-        return Err("the page's certificate names no host, and browsers would refuse it".into());
+        return Err(
+            "the web UI certificate contains no host names, so browsers would reject it".into(),
+        );
     }
     let key = PrivateKeyDer::from_pem_slice(site.key.0.as_bytes());
-    let key = key.map_err(|e| format!("the key of the page's certificate can't be read: {e}"))?;
+    let key = key.map_err(|e| format!("failed to parse the key of the web UI certificate: {e}"))?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .and_then(|it| it.with_no_client_auth().with_single_cert(chain, key));
-    let mut config = config.map_err(|e| format!("the page's certificate can't be used: {e}"))?;
+    let mut config = config.map_err(|e| format!("failed to use the web UI certificate: {e}"))?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok((Arc::new(config), names))
 }
@@ -215,7 +217,7 @@ pub(super) async fn serve(
         async move {
             if is_full {
                 let why = format!(
-                    "{CONNECTIONS} connections are open, and no more are taken: try again soon"
+                    "the limit of {CONNECTIONS} open connections is reached: try again soon"
                 );
                 return Ok(refused(StatusCode::SERVICE_UNAVAILABLE, &why));
             }
@@ -224,6 +226,6 @@ pub(super) async fn serve(
     });
     let served = http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(answer));
     if let Err(e) = served.await {
-        tracing::debug!("a connection to the page from {} ended: {e}", ends.peer);
+        tracing::debug!("web UI connection from {} closed: {e}", ends.peer);
     }
 }

@@ -246,7 +246,12 @@ pub(super) fn reply(now: &mut Now, act: &Act, sent: &Sent) -> Result<Reply, Fail
         _ => sent.clone(),
     };
     let say = now.say;
-    let unknown = || Failure::new(CrmExit::NO_SUCH, "that can't be done to it");
+    let unknown = || {
+        Failure::new(
+            CrmExit::NO_SUCH,
+            "this action does not apply to this object",
+        )
+    };
     let change = act.change(sent).ok_or_else(unknown)?;
     let look = |now: &Now| -> Result<Plan, Failure> {
         let mut plan = plan(&mut *now.theirs(), &change)?;

@@ -115,7 +115,10 @@ mod tests {
             page.contains("down for 1m (HTTP_GET: &lt;b&gt;500&lt;/b&gt;)"),
             "{page}"
         );
-        assert!(page.contains("no, 10.0.0.9:80 serves"), "{page}");
+        assert!(
+            page.contains("no, using sorry server 10.0.0.9:80"),
+            "{page}"
+        );
         assert_eq!(page.matches("scope=\"col\"").count(), 2, "{page}");
         assert!(page.contains("backup for 30s, priority 100"), "{page}");
         assert!(page.contains("192.0.2.7, priority 110"), "{page}");

@@ -120,8 +120,8 @@ impl Access for Held {
     }
 
     fn write(&mut self, _: Command) -> Result<Option<Element>, Failure> {
-        let failure = Failure::new(CrmExit::INSUFFICIENT_PRIV, "the page changes nothing");
-        Err(failure.cure("crm does, in a shell"))
+        let failure = Failure::new(CrmExit::INSUFFICIENT_PRIV, "this view is read-only");
+        Err(failure.cure("use crm in a shell"))
     }
 
     fn ask(&mut self, request: AdminRequest) -> Result<AdminAnswer, Failure> {

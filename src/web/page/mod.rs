@@ -315,8 +315,12 @@ async fn show(State(site): State<Arc<Site>>, visit: Visit, request: Request) -> 
         answered(status, &visit, Some(&now), content)
     });
     made.await.unwrap_or_else(|e| {
-        tracing::error!("a page can't be made: {e}");
-        (StatusCode::INTERNAL_SERVER_ERROR, "the log says why\n").into_response()
+        tracing::error!("failed to render a page: {e}");
+        (
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "internal error: see the server log\n",
+        )
+            .into_response()
     })
 }
 

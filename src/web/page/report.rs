@@ -46,15 +46,15 @@ pub(super) fn addresses(say: Tongue, it: &Incident) -> [(&'static str, String); 
 pub(super) fn reply(now: &mut Now, sent: &Sent, form: Form) -> Result<Reply, Failure> {
     let at: Option<i64> = sent.get("at").and_then(|it| it.parse().ok());
     let at = at.ok_or_else(|| {
-        Failure::usage("which incident?").cure("the timeline has a link to each of them")
+        Failure::usage("no incident was specified").cure("use an incident's link in the timeline")
     })?;
     let all = incidents(moments(now)?);
     let away = |it: &&Incident| it.begins_ms().abs_diff(at);
     let found = all.iter().min_by_key(away);
     let found = found.filter(|it| away(it) <= ROUGH_MS.unsigned_abs());
     let found = found.ok_or_else(|| {
-        let text = "nothing is known any more that began then";
-        Failure::new(CrmExit::NO_SUCH, text).cure("the timeline shows what is")
+        let text = "no retained incident started at that time";
+        Failure::new(CrmExit::NO_SUCH, text).cure("the timeline lists the retained incidents")
     })?;
     let (cluster, node, say) = (now.status().name.as_str(), now.node(), now.say);
     Ok(match form {

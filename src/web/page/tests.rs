@@ -83,14 +83,14 @@ fn headline_reports_the_most_severe_condition() {
         (
             op("web", "start", 0),
             true,
-            "web runs. Any one machine may fail.",
+            "web is running. The cluster tolerates any single node failure.",
             0,
         ),
-        (op("web", "stop", 0), true, "web does not run.", 1),
+        (op("web", "stop", 0), true, "web is not running.", 1),
         (
             op("web", "start", 0),
             false,
-            "Nothing can be decided: h1 hears too few of the others.",
+            "No quorum: h1 cannot reach a majority of the voters.",
             1,
         ),
     ] {
@@ -111,7 +111,10 @@ fn headline_reports_the_most_severe_condition() {
     }
     let empty = Board::of(&Cib::empty(), None);
     let said = said(Tongue::En, &empty, true, "h1", None);
-    assert_eq!(said.sentence, "This cluster is new: nothing runs yet.");
+    assert_eq!(
+        said.sentence,
+        "This cluster is new: no resources are configured yet."
+    );
 }
 
 #[test]

@@ -10,18 +10,18 @@ texts! {
     verb(verb: Verb) {
         en { verb:
             Verb::Move => "Move",
-            Verb::Ban => "Keep it off a node",
-            Verb::Clear => "End its moves",
+            Verb::Ban => "Ban",
+            Verb::Clear => "Clear moves and bans",
             Verb::Start => "Start",
             Verb::Stop => "Stop",
             Verb::Restart => "Restart",
             Verb::Cleanup => "Clean up",
-            Verb::Maintenance => "Leave it alone",
-            Verb::Care => "Take care of it again",
-            Verb::Standby => "Empty it",
-            Verb::Online => "Use it again",
-            Verb::Fence => "Fence it",
-            Verb::Rollback => "Go back to it",
+            Verb::Maintenance => "Maintenance",
+            Verb::Care => "End maintenance",
+            Verb::Standby => "Standby",
+            Verb::Online => "Bring online",
+            Verb::Fence => "Fence",
+            Verb::Rollback => "Roll back",
         }
         de { verb:
             Verb::Move => "Verschieben",
@@ -57,19 +57,19 @@ texts! {
     /// Label of the button that executes the action.
     do_it(verb: Verb) {
         en { verb:
-            Verb::Move => "Move it",
-            Verb::Ban => "Keep it off",
-            Verb::Clear => "End them",
-            Verb::Start => "Start it",
-            Verb::Stop => "Stop it",
-            Verb::Restart => "Restart it",
-            Verb::Cleanup => "Forget them",
-            Verb::Maintenance => "Leave it alone",
-            Verb::Care => "Take care of it",
-            Verb::Standby => "Empty it",
-            Verb::Online => "Use it again",
-            Verb::Fence => "Fence it",
-            Verb::Rollback => "Go back to it",
+            Verb::Move => "Move",
+            Verb::Ban => "Ban",
+            Verb::Clear => "Clear",
+            Verb::Start => "Start",
+            Verb::Stop => "Stop",
+            Verb::Restart => "Restart",
+            Verb::Cleanup => "Clean up",
+            Verb::Maintenance => "Start maintenance",
+            Verb::Care => "End maintenance",
+            Verb::Standby => "Put in standby",
+            Verb::Online => "Bring online",
+            Verb::Fence => "Fence",
+            Verb::Rollback => "Roll back",
         }
         de { verb:
             Verb::Move => "Verschieben",
@@ -107,17 +107,17 @@ texts! {
         en { verb:
             Verb::Move => "Moving {whom}",
             Verb::Ban => "Banning {whom}",
-            Verb::Clear => "Ending the moves of {whom}",
+            Verb::Clear => "Clearing the moves and bans of {whom}",
             Verb::Start => "Starting {whom}",
             Verb::Stop => "Stopping {whom}",
             Verb::Restart => "Restarting {whom}",
-            Verb::Cleanup => "Forgetting the failures of {whom}",
-            Verb::Maintenance => "Maintenance of {whom}",
-            Verb::Care => "Ending the maintenance of {whom}",
-            Verb::Standby => "Emptying {whom}",
-            Verb::Online => "Using {whom}",
+            Verb::Cleanup => "Cleaning up {whom}",
+            Verb::Maintenance => "Putting {whom} in maintenance",
+            Verb::Care => "Ending maintenance of {whom}",
+            Verb::Standby => "Putting {whom} in standby",
+            Verb::Online => "Bringing {whom} online",
             Verb::Fence => "Fencing {whom}",
-            Verb::Rollback => "Going back to the configuration after change {whom}",
+            Verb::Rollback => "Rolling back to the configuration after change {whom}",
         }
         de { verb:
             Verb::Move => "Das Verschieben von {whom}",
@@ -162,35 +162,36 @@ texts! {
     }
 
     fencing_means {
-        en "It is switched off and on again. What runs there starts elsewhere as soon as it is off."
+        en "The node is power-cycled. Its resources start on other nodes as soon as it is off."
         de "Der Knoten wird aus- und wieder eingeschaltet. Was dort läuft, startet anderswo, sobald er aus ist."
         zh "该节点将被关闭并重新启动。一旦关闭，其上的服务会在其他节点启动。"
     }
     standby_means {
-        en "Nothing runs there until somebody says that it may be used again; then the machine can be switched off."
+        en "The node runs no resources until it is brought online again, so it can be powered \
+             off safely."
         de "Dort läuft nichts mehr, bis der Knoten wieder freigegeben wird; die Maschine lässt sich dann ausschalten."
         zh "在重新启用之前，该节点不再运行任何服务；之后可以安全关机。"
     }
     node_maintenance_means {
-        en "What runs there goes on, and nobody looks after it."
+        en "The node's resources keep running, but are not monitored or managed."
         de "Was dort läuft, läuft weiter, und niemand überwacht es."
         zh "其上的服务继续运行，但不再受监控和管理。"
     }
     maintenance_means {
-        en "It goes on as it is, and nobody looks after it."
+        en "The resource stays as it is, and is not monitored or managed."
         de "Alles bleibt, wie es ist, und niemand überwacht es."
         zh "保持现状，但不再受监控和管理。"
     }
     cleanup_means {
-        en "Where it failed it may be tried again."
+        en "Its failures are cleared, so it can be tried again on the nodes where it failed."
         de "Wo es fehlschlug, darf es erneut versucht werden."
         zh "可以在曾经失败的节点上重新尝试。"
     }
 
-    move_it_to { en "Move it to" de "Verschieben auf" zh "移动到" }
-    keep_it_off { en "Keep it off" de "Fernhalten von" zh "禁止在以下节点运行" }
-    it_is_there { en "it is there" de "läuft dort" zh "当前所在节点" }
-    for_how_long { en "For how long" de "Wie lange" zh "持续时间" }
+    move_it_to { en "Move to" de "Verschieben auf" zh "移动到" }
+    keep_it_off { en "Ban from" de "Fernhalten von" zh "禁止在以下节点运行" }
+    it_is_there { en "current node" de "läuft dort" zh "当前所在节点" }
+    for_how_long { en "Duration" de "Wie lange" zh "持续时间" }
     minutes(count: u32) {
         en { count: 1 => "1 minute", _ => "{count} minutes" }
         de { count: 1 => "1 Minute", _ => "{count} Minuten" }
@@ -202,31 +203,31 @@ texts! {
         zh "{count} 小时"
     }
     for_good {
-        en "for good, until somebody ends it"
+        en "until cleared"
         de "dauerhaft, bis es jemand beendet"
         zh "永久，直到有人取消"
     }
     type_its_name {
-        en "To do it, type the name of the node"
+        en "Type the node name to confirm"
         de "Zur Bestätigung den Namen des Knotens eingeben"
         zh "请输入节点名称以确认"
     }
-    what_is_it_for { en "What is it for?" de "Wozu dient es?" zh "更改原因" }
+    what_is_it_for { en "Comment" de "Wozu dient es?" zh "更改原因" }
     returns_by_itself(minutes: u64) {
-        en "Take it back by itself unless somebody keeps it within {minutes} minutes"
+        en "Roll back automatically unless confirmed within {minutes} minutes"
         de "Von selbst zurücknehmen, wenn es niemand innerhalb von {minutes} Minuten behält"
         zh "如果 {minutes} 分钟内无人确认保留，则自动撤销"
     }
-    work_out_again { en "Work out the plan again" de "Plan neu berechnen" zh "重新计算计划" }
-    leave_it { en "Leave it as it is" de "So lassen" zh "保持不变" }
+    work_out_again { en "Update preview" de "Plan neu berechnen" zh "重新计算计划" }
+    leave_it { en "Cancel" de "So lassen" zh "保持不变" }
 
     name_not_typed(node: &str) {
-        en "{node} was not fenced: its name has to be typed for that."
+        en "{node} was not fenced: type its name to confirm."
         de "{node} wurde nicht ausgeschaltet: Dafür muss der Name eingegeben werden."
         zh "未隔离 {node}：必须先输入其名称。"
     }
     cluster_changed {
-        en "Nothing was done: this would follow now, and not what was shown before."
+        en "Nothing was done: the plan has changed since it was shown. Review the new plan."
         de "Nichts wurde getan: Jetzt würde dies folgen und nicht, was vorher zu sehen war."
         zh "未执行任何操作：现在的结果如下，与之前显示的不同。"
     }

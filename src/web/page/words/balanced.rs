@@ -11,7 +11,7 @@ texts! {
     server_quorum { en "Quorum" de "Quorum" zh "法定数量" }
     has_quorum { en "yes" de "ja" zh "有" }
     no_quorum_of_servers { en "no" de "nein" zh "无" }
-    sorry_serves(at: &str) { en "no, {at} serves" de "nein, {at} antwortet" zh "无，由 {at} 应答" }
+    sorry_serves(at: &str) { en "no, using sorry server {at}" de "nein, {at} antwortet" zh "无，由 {at} 应答" }
     vrrp_state(state: &str, time: &str, priority: u8) {
         en "{state} for {time}, priority {priority}"
         de "{state} seit {time}, Priorität {priority}"

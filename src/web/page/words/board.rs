@@ -7,17 +7,17 @@ texts! {
     /// A resource's state, worded to follow its name.
     does(state: &State) {
         en { state:
-            State::Unknown => "not known",
-            State::Removed => "runs, but is not configured any more",
-            State::Starts => "is being started",
-            State::Down => "does not run",
-            State::PartDown(part) => "{part} does not run",
-            State::Failed => "runs, after a failure",
-            State::Runs => "runs",
-            State::RunsAlone => "runs, and is left alone",
-            State::LeftAlone => "left alone",
-            State::Told => "told to stop",
-            State::Waits => "waits for a ticket",
+            State::Unknown => "unknown",
+            State::Removed => "is running but no longer configured",
+            State::Starts => "is starting",
+            State::Down => "is not running",
+            State::PartDown(part) => "{part} is not running",
+            State::Failed => "is running after a failure",
+            State::Runs => "is running",
+            State::RunsAlone => "is running unmanaged",
+            State::LeftAlone => "is unmanaged",
+            State::Told => "is stopped on request",
+            State::Waits => "is waiting for a ticket",
         }
         de { state:
             State::Unknown => "unbekannt",
@@ -72,15 +72,15 @@ texts! {
     /// A node's state.
     fares(place: Place) {
         en { place:
-            Place::Lost => "lost, not proven to be off",
-            Place::Unclean => "must be fenced",
-            Place::Gone => "not there",
-            Place::Joins => "is joining",
+            Place::Lost => "unclean (lost, not proven off)",
+            Place::Unclean => "unclean (fencing required)",
+            Place::Gone => "offline",
+            Place::Joins => "joining",
             Place::Failed => "standby after a failure",
-            Place::Leaves => "is leaving",
+            Place::Leaves => "shutting down",
             Place::Standby => "standby",
             Place::Maintenance => "maintenance",
-            Place::There => "there",
+            Place::There => "online",
         }
         de { place:
             Place::Lost => "verloren, nicht sicher aus",
@@ -105,8 +105,8 @@ texts! {
             Place::There => "在线",
         }
     }
-    leads { en "leads" de "führt" zh "主" }
-    follows { en "follows" de "folgt" zh "从" }
+    leads { en "promoted" de "führt" zh "主" }
+    follows { en "unpromoted" de "folgt" zh "从" }
 }
 
 impl Tongue {

@@ -6,10 +6,10 @@ use crate::web::tongue::texts;
 
 texts! {
     change { en "Change" de "Änderung" zh "更改" }
-    when { en "When" de "Wann" zh "时间" }
-    by { en "By" de "Von" zh "操作者" }
-    what { en "What" de "Was" zh "内容" }
-    no_change_remembered { en "No change is remembered." de "Keine Änderung bekannt." zh "没有更改记录。" }
+    when { en "Time" de "Wann" zh "时间" }
+    by { en "User" de "Von" zh "操作者" }
+    what { en "Description" de "Was" zh "内容" }
+    no_change_remembered { en "No changes are recorded." de "Keine Änderung bekannt." zh "没有更改记录。" }
     others_more(count: usize) { en "{count} more" de "{count} weitere" zh "另外 {count} 个" }
     the_cluster_itself { en "the cluster" de "der Cluster" zh "集群" }
 
@@ -22,16 +22,16 @@ texts! {
     on_node(node: &Markup) -> Markup { en "on {node}" de "auf {node}" zh "在 {node} 上" }
     with_tool(tool: &Markup) -> Markup { en "with {tool}" de "mit {tool}" zh "使用 {tool}" }
     all_changes { en "All changes" de "Alle Änderungen" zh "全部更改" }
-    what_changed { en "What changed" de "Was sich änderte" zh "更改内容" }
+    what_changed { en "Diff" de "Was sich änderte" zh "更改内容" }
     not_kept {
-        en "What it changed is not kept: it was too much, or too long ago."
+        en "The diff is not available: the change is too large or too old."
         de "Was sich änderte, ist nicht mehr vorhanden: Es war zu viel oder ist zu lange her."
         zh "更改内容未保留：内容过多或时间过久。"
     }
-    the_way_back { en "The way back" de "Der Weg zurück" zh "恢复" }
-    nodes_stay { en "nodes stay as they are" de "Knoten bleiben, wie sie sind" zh "节点保持不变" }
-    before_this_change { en "As it was before this change" de "Stand vor dieser Änderung" zh "此更改之前的配置" }
-    after_this_change { en "As it was after this change" de "Stand nach dieser Änderung" zh "此更改之后的配置" }
-    all_of_it { en "All of it, after this change" de "Alles nach dieser Änderung" zh "此更改之后的完整配置" }
-    show_it { en "Show it" de "Anzeigen" zh "显示" }
+    the_way_back { en "Rollback" de "Der Weg zurück" zh "恢复" }
+    nodes_stay { en "nodes are not affected" de "Knoten bleiben, wie sie sind" zh "节点保持不变" }
+    before_this_change { en "Configuration before this change" de "Stand vor dieser Änderung" zh "此更改之前的配置" }
+    after_this_change { en "Configuration after this change" de "Stand nach dieser Änderung" zh "此更改之后的配置" }
+    all_of_it { en "Full configuration after this change" de "Alles nach dieser Änderung" zh "此更改之后的完整配置" }
+    show_it { en "Show" de "Anzeigen" zh "显示" }
 }

@@ -7,8 +7,8 @@ texts! {
     in_a_shell { en "in a shell" de "auf der Kommandozeile" zh "在命令行中" }
     node { en "Node" de "Knoten" zh "节点" }
     state { en "State" de "Zustand" zh "状态" }
-    runs_on { en "On" de "Auf" zh "所在节点" }
-    what_changes { en "What changes" de "Was sich ändert" zh "更改内容" }
+    runs_on { en "Running on" de "Auf" zh "所在节点" }
+    what_changes { en "Configuration diff" de "Was sich ändert" zh "更改内容" }
     /// Joins the last two names of a list.
     two(one: &str, other: &str) { en "{one} and {other}" de "{one} und {other}" zh "{one} 和 {other}" }
     /// The number of items that are not shown.

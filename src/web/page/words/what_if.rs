@@ -7,22 +7,22 @@ use crate::terms::span;
 use crate::web::tongue::{Tongue, texts};
 
 texts! {
-    same_as_text { en "The same as text" de "Dasselbe als Text" zh "文本形式" }
-    several_at_once { en "Several at once" de "Mehrere zugleich" zh "同时多个" }
-    for_real { en "For real" de "Im Ernst" zh "实际演练" }
-    try_it_yourself { en "To try it yourself" de "Selbst ausprobieren" zh "自行演练" }
+    same_as_text { en "As text" de "Dasselbe als Text" zh "文本形式" }
+    several_at_once { en "Failure of a site" de "Mehrere zugleich" zh "同时多个" }
+    for_real { en "Real drill" de "Im Ernst" zh "实际演练" }
+    try_it_yourself { en "Run a drill" de "Selbst ausprobieren" zh "自行演练" }
     takes_longer {
-        en "This takes longer than a page may."
+        en "The forecast did not finish in time."
         de "Das dauert länger, als eine Seite darf."
         zh "推演所需时间超出了页面的限制。"
     }
     nothing_to_lose {
-        en "Nothing runs that could be lost."
+        en "No services are running."
         de "Es läuft nichts, was ausfallen könnte."
         zh "没有可能中断的服务在运行。"
     }
     any_loss_hurts {
-        en "Whichever machine fails, services are lost."
+        en "Services are lost if any node fails."
         de "Welcher Knoten auch ausfällt, Dienste gehen verloren."
         zh "无论哪个节点故障，都会有服务中断。"
     }
@@ -32,22 +32,23 @@ texts! {
         zh "如果 {node} 故障，会有服务中断。"
     }
     some_losses_hurt(nodes: &str) {
-        en "Services are lost with {nodes}."
+        en "Services are lost if any of {nodes} fails."
         de "Dienste gehen verloren mit {nodes}."
         zh "{nodes} 故障时会有服务中断。"
     }
     can_be_scrolled {
-        en "Table, can be scrolled sideways"
+        en "Table, scrolls horizontally"
         de "Tabelle, seitlich verschiebbar"
         zh "表格，可横向滚动"
     }
     fails(node: &str) { en "{node} fails" de "{node} fällt aus" zh "{node} 故障" }
     worked_out_on_copy {
-        en "Worked out on a copy of the live state. Times are those measured here before."
+        en "Simulated on a copy of the live state. Times are based on this cluster's \
+             measurements."
         de "Berechnet an einer Kopie des aktuellen Zustands. Die Zeiten wurden hier schon gemessen."
         zh "基于当前状态的副本推演。时间取自此前在本集群的测量。"
     }
-    each_loss { en "What each loss would do" de "Was jeder Ausfall bewirken würde" zh "每种故障的影响" }
+    each_loss { en "Effect of each node failure" de "Was jeder Ausfall bewirken würde" zh "每种故障的影响" }
 
     survives { en "survives" de "läuft weiter" zh "继续运行" }
     survives_on(nodes: &str, left: usize, before: usize) {
@@ -66,7 +67,7 @@ texts! {
         zh "在 {nodes} 上提升为主"
     }
     lost_unpromoted(nodes: &str) {
-        en "LOST: runs on {nodes}, but is promoted nowhere"
+        en "LOST: runs on {nodes}, but no instance is promoted"
         de "VERLOREN: läuft auf {nodes}, führt aber nirgends"
         zh "中断：在 {nodes} 上运行，但没有主角色"
     }
