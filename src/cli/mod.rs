@@ -33,5 +33,9 @@ pub(crate) mod waiting;
 pub mod watch;
 pub(crate) mod written;
 
+// Released library paths.
+#[doc(hidden)]
+pub use crate::language;
+
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use crate::{
     cib::Cib,
     cli::{
         access::{self, Access, unexpected},
-        admin::{configuration::Session, wait},
+        admin::wait,
         failure::Failure,
         out::{Out, visible},
         terminal, waiting,
@@ -17,6 +17,10 @@ use crate::{
     terms::CrmExit,
     xml::Element,
 };
+
+// Public because that path is released.
+#[doc(hidden)]
+pub use crate::cli::admin::configuration::Session;
 
 /// A crm shell session.
 pub struct Shell {

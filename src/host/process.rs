@@ -372,5 +372,9 @@ fn apart(program: &Path, args: &[&OsStr], silent: bool) -> io::Result<u32> {
     Ok(pid)
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use leftovers::kill_marked_now;
+
 #[cfg(test)]
 mod tests;

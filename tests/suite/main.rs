@@ -20,6 +20,7 @@ mod import;
 mod interface;
 mod languages;
 mod launcher;
+mod library;
 mod manual;
 mod metrics;
 mod ocf_tester;

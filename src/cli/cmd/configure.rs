@@ -538,3 +538,14 @@ fn verify(shell: &mut Shell) -> Result<(), Failure> {
 pub fn is_statement(word: &str) -> bool {
     KEYWORDS.contains(&word) || matches!(word, "collocation" | "master")
 }
+
+// Released library paths.
+/// Validates and commits the pending changes without asking for confirmation.
+#[doc(hidden)]
+pub fn commit(shell: &mut Shell, force: bool) -> Result<(), Failure> {
+    let at_once = crate::cli::args::Committing {
+        yes: true,
+        ..Default::default()
+    };
+    super::commit::commit(shell, &at_once, force)
+}

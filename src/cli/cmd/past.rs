@@ -337,6 +337,10 @@ pub(super) fn time_of(input: &str) -> Result<i64, Failure> {
     read(input).map(|kept| kept.time_s)
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use crate::cli::shell::View;
+
 #[cfg(test)]
 mod tests {
     use super::*;

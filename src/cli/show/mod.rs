@@ -45,3 +45,7 @@ pub use sections::{failed_actions, node_attributes, tickets};
 pub use status::{counts_line, instances, status};
 pub use wanted::Wanted;
 pub(crate) use watchdog::LocalWatchdog;
+
+// Released library paths.
+#[doc(hidden)]
+pub use crate::cli::admin::changes::Wish;

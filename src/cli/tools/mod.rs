@@ -26,3 +26,10 @@ pub mod stonith_admin;
 pub mod ticket;
 pub(crate) mod tool;
 pub mod updater;
+
+// Released library paths.
+#[doc(hidden)]
+pub use {
+    crate::cli::table::{called_as, names},
+    tool::Tool,
+};

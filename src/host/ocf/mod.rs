@@ -74,11 +74,20 @@ pub fn main(
     run: impl FnOnce(&str, &Env) -> Result<OcfExit, Refusal>,
 ) -> u8 {
     let action = rest.first().map_or("usage", String::as_str);
-    let env = env();
+    run_action(about, action, &env(), run)
+}
+
+/// Like [`main`], with the action and the environment given.
+pub(crate) fn run_action(
+    about: &About,
+    action: &str,
+    env: &Env,
+    run: impl FnOnce(&str, &Env) -> Result<OcfExit, Refusal>,
+) -> u8 {
     let outcome = match action {
         "meta-data" | "metadata" => say(&about.metadata()),
         "usage" | "help" => say(&about.usage()),
-        _ if about.can(action) => run(action, &env),
+        _ if about.can(action) => run(action, env),
         other => Err(Refusal::new(
             OcfExit::UNIMPLEMENTED,
             format!("action '{other}' is not implemented; {}", about.usage()),

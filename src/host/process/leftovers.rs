@@ -75,8 +75,25 @@ pub struct Marked<'a> {
     pub each: (&'a str, Vec<&'a str>),
 }
 
-impl Marked<'_> {
+/// A condition on the environment of a process. The releases differ in how they state it.
+pub trait Marks {
     /// Whether a `/proc/PID/environ` content matches.
+    fn has(&self, environ: &[u8]) -> bool;
+}
+
+/// All of these variables, with these values.
+impl<'a, T: AsRef<[(&'a str, &'a str)]> + ?Sized> Marks for T {
+    fn has(&self, environ: &[u8]) -> bool {
+        self.as_ref().iter().all(|(name, value)| {
+            let mark = format!("{name}={value}");
+            environ
+                .split(|byte| *byte == 0)
+                .any(|var| var == mark.as_bytes())
+        })
+    }
+}
+
+impl Marks for Marked<'_> {
     fn has(&self, environ: &[u8]) -> bool {
         let mut vars = environ.split(|byte| *byte == 0);
         let all = format!("{}={}", self.all.0, self.all.1);
@@ -91,7 +108,7 @@ impl Marked<'_> {
 /// Kills matching processes until none is found, and returns their number. For processes outside a
 /// control group. Reads the environment of every process on the host and waits 10 ms between scans,
 /// at most half a second in total.
-pub fn kill_marked(marked: &Marked<'_>) -> usize {
+pub fn kill_marked(marked: &(impl Marks + ?Sized)) -> usize {
     let (mut killed, mut in_vain) = (BTreeSet::new(), 0);
     // Scan repeatedly: a process shows no environment during exec, and it may fork during a scan.
     for _ in 0..LOOKS {
@@ -107,7 +124,7 @@ pub fn kill_marked(marked: &Marked<'_>) -> usize {
 }
 
 /// Scans once and returns the killed PIDs.
-fn kill_marked_now(marked: &Marked<'_>) -> Vec<i32> {
+pub fn kill_marked_now(marked: &(impl Marks + ?Sized)) -> Vec<i32> {
     let mut killed = Vec::new();
     for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {
         let Some(pid) = entry

@@ -347,3 +347,9 @@ impl From<LinkError> for Refusal {
         Refusal::new(exit, e.to_string())
     }
 }
+
+// Released library paths.
+/// Runs one action of the agent and returns its exit status.
+pub fn main(action: &str, env: &Env) -> i32 {
+    ocf::run_action(&super::metadata::ABOUT, action, env, run).into()
+}

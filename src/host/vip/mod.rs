@@ -8,7 +8,8 @@
 //! Side effects: netlink, packet sockets, `nft`, state files; spawns itself as a helper such as the
 //! announcer or keeper.
 
-mod agent;
+#[doc(hidden)]
+pub mod agent;
 mod param;
 mod plan;
 
@@ -24,3 +25,7 @@ pub fn called_as(args: &[String]) -> Option<u8> {
     let rest = ocf::called_as("IPaddr2", args)?;
     Some(ocf::main(&metadata::ABOUT, rest, agent::run))
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use agent::main;
