@@ -1,146 +1,150 @@
-//! Bugs put in on purpose, so that it can be seen whether the simulation finds them.
-//! Enters: which bug this thread has, from the test.
-//! Leaves: whether a place in the code is to be wrong.
-//! May touch: one thread-local; in a release build without the feature `simulation` it is a constant, and nothing is left of it.
+//! Deliberately seeded bugs, used to verify that the simulation detects them.
+//!
+//! Inputs: the bug that the test enables for this thread.
+//! Outputs: whether a given code site should misbehave.
+//! Side effects: one thread-local. A release build without the `simulation` feature uses a
+//! constant, so the bugs are compiled out.
 
 /// A bug that the simulation must find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bug {
     /// A follower acknowledges entries before they are on its disk.
     AckBeforeFsync,
-    /// A voter gives its vote to a candidate with a shorter log.
+    /// A voter votes for a candidate with a shorter log.
     VoteForShortLog,
     /// A vote is forgotten in a crash.
     ForgetVote,
     /// An entry counts as committed when one node has it.
     CommitAlone,
-    /// A write that is sent again is applied again.
+    /// A retried write is applied twice.
     ApplyTwice,
-    /// A new leader does not wait for what older leases allow.
+    /// A new leader does not wait for older leases to expire.
     NoWaitForOldLeases,
-    /// The leader answers without asking whether a majority still follows.
+    /// The leader grants leases without confirming that it still has a majority.
     LeaseWithoutMajority,
-    /// The end of a lease goes unnoticed.
+    /// Lease expiry is not detected.
     LeaseNeverEnds,
-    /// A lease is counted from the answer, and twice as long.
+    /// A lease is timed from the response, and lasts twice as long.
     LeaseTwice,
     /// Fencing counts as done although the device failed.
     FenceFailureIsSuccess,
-    /// A node's loss counts as proven as soon as it is silent.
+    /// An unresponsive node is immediately treated as proven lost.
     SilenceIsProof,
-    /// A node takes orders for an earlier life of itself, and without a lease.
+    /// A node accepts commands for an earlier incarnation, and without a lease.
     TakeAnyOrder,
-    /// The guard is not told what may run.
+    /// The guard is not notified of resources that may be running.
     GuardNotTold,
-    /// The executor carries out what a deposed coordinator ordered.
+    /// The executor runs commands from a deposed coordinator.
     IgnoreTerm,
     /// Results are not written to the status section.
     LoseResults,
-    /// A node that is alone takes itself for one that has a majority.
+    /// An isolated node behaves as if it had quorum.
     AloneKeepsRunning,
-    /// An action does not wait for the first of those that it should wait for.
+    /// An action ignores its first dependency.
     DropGraphEdge,
-    /// What waits for fencing goes on as soon as fencing is ordered.
+    /// Actions that depend on fencing proceed as soon as fencing is requested.
     FenceNotAwaited,
-    /// What a node reported before its daemon was started anew still counts.
+    /// Operation history from before a daemon restart remains valid.
     KeepOldHistory,
-    /// What ran on a fenced node still counts as running there.
+    /// The resources of a fenced node are still considered active there.
     FencedKeepsHistory,
-    /// A fenced life of a node may speak up again.
+    /// A fenced incarnation of a node is readmitted.
     CondemnForgotten,
-    /// Orders to a node that is not there are waited for.
+    /// The coordinator keeps waiting for commands sent to an offline node.
     LostOrdersKept,
-    /// An action that failed counts as done.
+    /// A failed action counts as successful.
     FailedIsDone,
-    /// A transition goes on, whatever happens meanwhile.
+    /// A transition is never aborted.
     NoAbort,
-    /// A silent node counts as alive.
+    /// An unresponsive node is considered alive.
     NeverSuspect,
-    /// A node whose lease has run out counts as having stopped everything at once.
+    /// A node is assumed to have stopped all resources the moment its lease expires.
     StopDeadlineForgotten,
-    /// A node that acted alone comes back as if nothing had happened.
+    /// A node that acted alone rejoins with the same incarnation.
     SameIncarnation,
-    /// Two executions on a node have one number.
+    /// Two operations on a node share a call ID.
     ReuseCallId,
-    /// An order that arrives twice is carried out twice.
+    /// A duplicate command is executed twice.
     OrderTwice,
     /// A start is not recorded before it runs.
     StartUnrecorded,
-    /// A fence agent that does not answer in time counts as done.
+    /// A fence agent timeout counts as success.
     FenceTimeoutIsSuccess,
-    /// The fencer takes orders of a deposed coordinator.
+    /// The fencer accepts commands from a deposed coordinator.
     OldFenceAccepted,
     /// The guard never acts.
     GuardBlind,
-    /// The guard forgets what may run when a daemon starts.
+    /// The guard forgets its resources when a daemon starts.
     GuardForgets,
-    /// The guard takes leases for five seconds longer than they are.
+    /// The guard extends every lease by five seconds.
     GuardTrustsLonger,
-    /// A leader acknowledges what it has only proposed.
+    /// A leader acknowledges entries that are proposed but not committed.
     AckBeforeCommit,
-    /// A node applies what is not committed.
+    /// A node applies uncommitted entries.
     ApplyUncommitted,
-    /// A follower drops what it has beyond a message of its leader, which may be an old one.
+    /// A follower truncates its log after the entries of an append request, which may be stale.
     TruncateOnAppend,
-    /// A voter votes for everybody in a term.
+    /// A voter votes for several candidates in one term.
     VoteTwice,
     /// A voter follows a leader of an older term.
     HearOldLeader,
-    /// A voter that heard its leader a moment ago elects another one.
+    /// A voter that has just heard from its leader votes for another candidate.
     VoteWithinLease,
-    /// The executor does not hear of a new term before the vote is answered.
+    /// The executor is not notified of a new term before the vote response is sent.
     TermNotTold,
-    /// What a deposed coordinator wanted to write is written under the next one.
+    /// Writes of a deposed coordinator are committed under its successor.
     OldTermWrites,
-    /// A node whose lease is back goes on with a document of its own.
+    /// A node that regains its lease keeps using its local copy of the CIB.
     OverlayKept,
-    /// A coordinator hears of all nodes before it hears of its new authority.
+    /// A coordinator receives the peer states before its new authority.
     PeersTooEarly,
-    /// A coordinator does not hear that its node is alone.
+    /// A coordinator is not notified that its node is isolated.
     AloneUntold,
-    /// The executor does not hear that the lease was renewed.
+    /// The executor is not notified of lease renewals.
     LeaseNotPassedOn,
-    /// The guard does not hear of leases.
+    /// The guard is not notified of leases.
     GuardNotFed,
-    /// Two nodes: a shot at an earlier life of the peer counts although a new one has spoken.
+    /// Two-node mode: fencing an earlier incarnation of the peer counts even though a new one has
+    /// been heard from.
     TwoNodeLateShot,
-    /// Two nodes: a node that starts does not wait for its peer.
+    /// Two-node mode: a starting node does not wait for its peer.
     TwoNodeStartsAtOnce,
-    /// Two nodes: a shot whose result is unknown counts as a hit.
+    /// Two-node mode: a fencing attempt with an unknown result counts as successful.
     TwoNodeUnknownIsDead,
-    /// Two nodes: whose log is newer does not matter.
+    /// Two-node mode: it is ignored which node has the newer log.
     TwoNodeAnyLog,
-    /// Two nodes: a peer that asks is not told that its death has just been proven.
+    /// Two-node mode: the response to a peer omits that it has just been proven dead.
     TwoNodeSilentDecision,
-    /// Two nodes: the survivor keeps its old term.
+    /// Two-node mode: the survivor keeps its old term.
     TwoNodeOldTerm,
-    /// Two nodes: the survivor acts before its decision is on disk.
+    /// Two-node mode: the survivor acts before its decision is on disk.
     TwoNodeActsBeforeDisk,
-    /// Two nodes: the survivor says that its peer votes again before that is on its own disk.
+    /// Two-node mode: the survivor announces that its peer votes again before persisting that.
     TwoNodeWordBeforeDisk,
-    /// Promises: a voter that was restarted takes its promises to have ended.
+    /// Lease grants: a restarted voter assumes that its grants have expired.
     PromiseForgotten,
-    /// Promises: a voter that was restarted promises at once, also to whom it refused before.
+    /// Lease grants: a restarted voter grants immediately, even to a node it refused before.
     PromiseAtOnce,
-    /// Promises: a voter that refused a node supports it again.
+    /// Lease grants: a voter grants again to a node that it has refused.
     RefusalForgotten,
-    /// Promises: a voter takes all promises to be as long as its own lease.
+    /// Lease grants: a voter assumes that all grants are as long as its own lease.
     OwnLength,
-    /// Promises: a refusal counts for ever.
+    /// Lease grants: a refusal never expires.
     OldRefusalCounts,
-    /// Promises: a voter supports a node that does not know who votes now.
+    /// Lease grants: a voter grants to a node whose voter set is outdated.
     OutdatedVotersCount,
-    /// Promises: who judges counts by a list of voters that is not the newest in its log.
+    /// Lease grants: the node that evaluates a loss uses a voter set that is not the newest in its
+    /// log.
     OutdatedJudge,
-    /// Promises: what former voters promised is not waited for.
+    /// Lease grants: grants of former voters are not awaited.
     FormerVotersForgotten,
-    /// Promises: what a leader granted before there were promises is not waited for.
+    /// Lease grants: leases that a leader granted before voter grants were enabled are not awaited.
     OlderLeasesForgotten,
-    /// Promises: a voter promises for longer than its disk says.
+    /// Lease grants: a voter grants for longer than the duration it has persisted.
     LongerBeforeNoted,
-    /// Promises: a voter's disk says that it promises for less time than one of its promises lasts.
+    /// Lease grants: a voter persists a duration shorter than one of its outstanding grants.
     ShorterTooSoon,
-    /// Promises: a disk says that former voters count no more while their promises last.
+    /// Lease grants: former voters are persisted as irrelevant while their grants are still valid.
     SettledTooSoon,
     /// Takeover: a suspected node counts as lost at once.
     SuspectIsLost,
@@ -159,7 +163,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    /// All that simulations of whole nodes look for.
+    /// The bugs that whole-node simulations must detect.
     pub const ALL: [Self; 48] = [
         Self::AckBeforeFsync,
         Self::VoteForShortLog,
@@ -211,7 +215,7 @@ impl Bug {
         Self::GuardNotFed,
     ];
 
-    /// Those that the simulated scenarios with a loss timeout and stop budgets must show.
+    /// The bugs that the scenarios with a loss timeout and stop budgets must detect.
     pub const TAKEOVER: [Self; 7] = [
         Self::SuspectIsLost,
         Self::OwnershipIgnored,
@@ -222,7 +226,7 @@ impl Bug {
         Self::AttributesDropped,
     ];
 
-    /// Those of two nodes without a witness, which every interleaving of two nodes must show.
+    /// The bugs in two-node mode (no witness) that exploring all interleavings must detect.
     pub const TWO_NODE: [Self; 8] = [
         Self::TwoNodeLateShot,
         Self::TwoNodeStartsAtOnce,
@@ -234,7 +238,8 @@ impl Bug {
         Self::TwoNodeWordBeforeDisk,
     ];
 
-    /// Those of leases that voters promise, which every interleaving of promises and refusals must show.
+    /// The bugs in voter-granted leases that exploring all interleavings of grants and refusals
+    /// must detect.
     pub const PROMISES: [Self; 12] = [
         Self::PromiseForgotten,
         Self::PromiseAtOnce,
@@ -256,19 +261,19 @@ thread_local! {
     static SEEDED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
 }
 
-/// Seeds a bug in this thread, or none.
+/// Enables a bug in this thread, or clears it.
 #[cfg(any(debug_assertions, feature = "simulation"))]
 pub fn seed(bug: Option<Bug>) {
     SEEDED.set(bug);
 }
 
-/// Whether this thread has this bug.
+/// Whether this bug is enabled in this thread.
 #[cfg(any(debug_assertions, feature = "simulation"))]
 pub fn seeded(bug: Bug) -> bool {
     SEEDED.get() == Some(bug)
 }
 
-/// Whether this thread has this bug: never, outside the simulation.
+/// Whether this bug is enabled: always false outside the simulation.
 #[cfg(not(any(debug_assertions, feature = "simulation")))]
 pub const fn seeded(_: Bug) -> bool {
     false
