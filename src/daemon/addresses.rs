@@ -1,10 +1,11 @@
-//! Where this node listens, and how that changes while it runs. A node is asked to listen at its new addresses before the
-//! others are told, and goes on listening at the old ones for a while after: at no moment is it where nobody looks.
+//! This node's listen addresses and how they change at run time. A node starts listening on its new
+//! addresses before its peers learn of them, and keeps the old ones open for a while, so it is
+//! always reachable.
 //!
 //! ```text
-//!   set-address on any node ---> the node itself: can I have them? listens there, too
-//!                          `---> the replicated state: all others connect to the new ones
-//!                                the node itself: node.toml; later the old ones are closed
+//!   set-address on any node ---> target node: checks the new addresses, listens on them too
+//!                          `---> replicated state: all peers connect to the new addresses
+//!                                target node: updates node.toml, later closes the old addresses
 //! ```
 
 use std::net::SocketAddr;
@@ -19,13 +20,13 @@ use crate::raft::{Raft, State};
 use crate::rpc::{NodeConfig, Paths, lease_address};
 use crate::terms::NodeId;
 
-/// Others may find a node at its old addresses for so long: who was away for longer learns of the new ones when it
-/// connects to anybody else.
+/// How long the old addresses stay open. A peer that was offline for longer learns the new ones
+/// when it connects to any other member.
 const FAREWELL: Duration = Duration::from_secs(30);
-/// Between two looks whether that time is over.
+/// Interval between checks of whether the old addresses can be closed.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// Where this node listens, and wants to.
+/// The current and requested listen addresses of this node.
 pub(super) struct Addresses {
     me: NodeId,
     config: NodeConfig,
@@ -35,7 +36,7 @@ pub(super) struct Addresses {
 }
 
 impl Addresses {
-    /// At first, wherever its configuration or the cluster says.
+    /// Starts with the addresses from both the node configuration and the replicated state.
     pub(super) fn new(config: &NodeConfig, paths: Paths, raft: &Raft) -> Arc<Self> {
         let state = raft.local();
         let (mut peers, mut leases) = (config.addresses.clone(), config.leases());
@@ -52,17 +53,17 @@ impl Addresses {
         })
     }
 
-    /// For peers, as they change.
+    /// Subscribes to the listen addresses for peer connections.
     pub(super) fn peers(&self) -> watch::Receiver<Vec<SocketAddr>> {
         self.peers.subscribe()
     }
 
-    /// For leases, likewise.
+    /// Subscribes to the listen addresses for lease traffic.
     pub(super) fn leases(&self) -> watch::Receiver<Vec<SocketAddr>> {
         self.leases.subscribe()
     }
 
-    /// Listens at these as well, if this machine has them.
+    /// Also listens on these addresses, if this machine can bind them.
     pub(super) fn prepare(&self, wanted: &[SocketAddr]) -> Result<(), String> {
         for address in wanted {
             if self.peers.borrow().contains(address) {
@@ -90,7 +91,7 @@ impl Addresses {
         });
     }
 
-    /// Does what the replicated state says, again and again.
+    /// Keeps the listeners in sync with the replicated state.
     pub(super) async fn follow(self: Arc<Self>, raft: Raft) {
         let mut states = raft.watch();
         let mut done = Vec::new();
@@ -131,13 +132,13 @@ fn add(all: &mut Vec<SocketAddr>, address: SocketAddr) {
     }
 }
 
-/// Where a member listens, as the cluster knows.
+/// Returns a member's addresses from the replicated state.
 pub(super) fn own(state: &State, me: NodeId) -> Vec<SocketAddr> {
     let member = state.members.get(&me);
     member.map(|m| m.addresses.clone()).unwrap_or_default()
 }
 
-/// For people.
+/// Formats addresses as a comma-separated list.
 pub(super) fn listed(addresses: &[SocketAddr]) -> String {
     let all: Vec<String> = addresses.iter().map(ToString::to_string).collect();
     all.join(", ")

@@ -8,7 +8,7 @@ use crate::process::names::User;
 use crate::rpc::{NodeConfig, Paths};
 use crate::terms::NodeName;
 
-/// Where this node's agents find what they need.
+/// Returns the directories and environment for this node's agents.
 pub(super) fn place(paths: &Paths, name: &NodeName) -> Place {
     let dir = &paths.data;
     let ocf_root = std::env::var_os("OCF_ROOT").unwrap_or_else(|| OsString::from("/usr/lib/ocf"));
@@ -30,8 +30,8 @@ pub(super) fn place(paths: &Paths, name: &NodeName) -> Place {
     place
 }
 
-/// How the tools that agents call find this daemon. In the usual places they look there by themselves, and the directory
-/// would lead them to a socket that is not in it.
+/// Returns the environment with which tools called by agents find this daemon. It is empty for the
+/// default paths: the tools look there anyway, and the socket is not in the data directory.
 fn reached_by(paths: &Paths) -> Vec<(String, String)> {
     let dir = Some(paths.data.clone());
     if Paths::new(dir).socket != paths.socket {
@@ -40,7 +40,7 @@ fn reached_by(paths: &Paths) -> Vec<(String, String)> {
     vec![("SYSTOLE_DIR".into(), paths.data.display().to_string())]
 }
 
-/// Where fence agents are, and their environment.
+/// Returns the search path and environment for fence agents.
 pub(super) fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::shell::Config {
     let place = place(paths, &config.name);
     fencer::shell::Config {
@@ -54,7 +54,7 @@ pub(super) fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::shell
     }
 }
 
-/// What alert agents find in their environment besides the event.
+/// Returns the environment of alert agents, apart from the event variables.
 pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts::shell::Config {
     let place = place(paths, &config.name);
     let mut env = vec![
@@ -70,14 +70,15 @@ pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts:
     }
 }
 
-/// As whom alert agents run: as the user that people's scripts know, where there is one. // rules/cluster §17.2
+/// Returns the user that alert agents run as: `hacluster`, which existing scripts expect, if it
+/// exists. // rules/cluster §17.2
 fn alert_user() -> Option<crate::alerts::shell::User> {
     if !rustix::process::geteuid().is_root() {
         return None;
     }
     let user = User::find("hacluster")?;
     let ids = (user.uid, user.gid);
-    // In a user namespace of our own most users are not there.
+    // In a user namespace, most users are not mapped.
     let maps = [("/proc/self/uid_map", ids.0), ("/proc/self/gid_map", ids.1)];
     let there = maps.iter().all(|(file, id)| is_mapped(file, *id));
     there.then_some(crate::alerts::shell::User {
@@ -102,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tools_of_agents_look_where_the_socket_is() {
+    fn agent_environment_points_tools_at_the_socket() {
         assert_eq!(reached_by(&Paths::new(None)), []);
         let own = reached_by(&Paths::new(Some("/srv/n1".into())));
         assert_eq!(own, [("SYSTOLE_DIR".to_owned(), "/srv/n1".to_owned())]);

@@ -1,7 +1,8 @@
-//! A daemon starts anew while what runs here goes on: for a new program, or for settings that have changed. `systemctl reload
-//! systole` asks for it by SIGUSR2, and so does the upgrade of a package.
+//! Restarts the daemon without stopping resources, to load a new binary or changed settings.
+//! `systemctl reload systole` and package upgrades trigger it with SIGUSR2.
 //!
-//! It ends as if it had died, which the next one is made for; but not in the midst of a start or stop, and not as the leader.
+//! The daemon exits as if it had crashed, which its successor is designed to handle. It first waits
+//! for running starts and stops, and transfers leadership.
 
 use std::time::Duration;
 
@@ -11,12 +12,12 @@ use crate::executor::shell::Handle;
 use crate::raft::Raft;
 use crate::terms::{CrmExit, Verb};
 
-/// An operation that takes longer is interrupted, and done anew.
+/// How long to wait for running operations. Slower ones are interrupted and run again.
 const FOR_OPERATIONS: Duration = Duration::from_secs(60);
-/// Another one leads well within this time, or there is none.
+/// How long to wait for the leadership transfer; ample if any node can take over.
 const FOR_ANOTHER_LEADER: Duration = Duration::from_secs(2);
 
-/// Waits for the signal, and ends this process: the service manager starts the next one at once.
+/// Waits for the signal, then exits. The service manager immediately starts a new daemon.
 pub(super) async fn when_asked(executor: Handle, raft: Option<Raft>) {
     let Ok(mut asked) = signal(SignalKind::user_defined2()) else {
         return;

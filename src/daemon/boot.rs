@@ -1,4 +1,4 @@
-//! A node that has just been made runs at once and after each boot, where systemd knows its unit.
+//! Enables and starts a newly created node, if its systemd unit is installed.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use super::outcome::Failure;
 use crate::process::{How, Spec, run};
 use crate::terms::CrmExit;
 
-/// Where units are found. Packages bring theirs to one of the last two.
+/// Unit search directories. Packages install into one of the last two.
 const UNITS: &[&str] = &[
     "/etc/systemd/system",
     "/run/systemd/system",
@@ -16,13 +16,14 @@ const UNITS: &[&str] = &[
     "/usr/lib/systemd/system",
     "/lib/systemd/system",
 ];
-/// A start waits for the cluster; nobody waits for longer than this at a terminal.
+/// Timeout for starting the unit, which waits for the cluster while the operator waits at a
+/// terminal.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Starts a unit, now and at each boot.
+/// Enables a unit and starts it.
 ///
 /// # Errors
-/// Says how to find out why it did not start.
+/// The error explains how to find out why the unit failed to start.
 pub(super) fn start(unit: &str) -> Result<(), Failure> {
     let failed = |why: String| {
         let text = format!(
@@ -45,7 +46,8 @@ pub(super) fn start(unit: &str) -> Result<(), Failure> {
     }
 }
 
-/// Whether systemd runs this machine, knows the unit, and the node lies where the unit looks for it.
+/// Whether systemd is running, the unit is installed, and the node uses the unit's default
+/// directory.
 pub(super) fn can_start(unit: &str, dir: Option<&Path>) -> bool {
     let is_known = || UNITS.iter().any(|dir| Path::new(dir).join(unit).exists());
     dir.is_none()

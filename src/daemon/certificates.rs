@@ -1,5 +1,6 @@
-//! The hands of `renewal.rs`: keys are drawn, signed and written down, connections made anew, and what is the case is said to
-//! the cluster. A new certificate costs no connection: the old ones are used until the new ones work.
+//! Driver for `renewal.rs`: generates, signs and stores keys, reconnects, and reports the result to
+//! the cluster. Renewal does not interrupt traffic: old connections are used until the new ones
+//! work.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -22,32 +23,32 @@ use crate::rpc::{
 };
 use crate::terms::{CrmExit, NodeId, NodeName};
 
-/// Between two looks.
+/// Interval between renewal checks.
 const PAUSE: Duration = Duration::from_millis(500);
-/// A question to another node may take so long.
+/// Timeout for a request to another node.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// A new certificate of another node may take so long.
+/// Timeout for the certificate renewal of another node.
 const LONG_PATIENCE: Duration = Duration::from_secs(30);
-/// Connections that are not made anew within this time are to nodes that are not there.
+/// A peer that has not been reconnected within this time is assumed to be offline.
 const SETTLED: Duration = Duration::from_secs(5);
 
-/// Somebody wants a new certificate for this node, and waits for it.
+/// Reply channel of a request to renew this node's certificate.
 type Asked = oneshot::Sender<Result<String, String>>;
 
-/// This node's keys and all that is done about them.
+/// Manages this node's keys and certificates.
 pub(super) struct Certificates {
     me: NodeId,
     raft: Raft,
     peers: Peers,
     keys: Keyring,
     paths: Paths,
-    /// Authorities whose keys are here, by the SHA-256 of their certificates.
+    /// The CAs whose private keys this node holds, by the SHA-256 of their certificates.
     held: Mutex<BTreeMap<String, Arc<Authority>>>,
     asks: mpsc::UnboundedSender<Asked>,
 }
 
 impl Certificates {
-    /// Looks after this node's keys from now on.
+    /// Starts the task that maintains this node's keys.
     ///
     /// # Errors
     /// Names the file that cannot be read.
@@ -74,7 +75,7 @@ impl Certificates {
     }
 
     fn look(&self) -> Result<(), crate::rpc::Error> {
-        // Perhaps it crashed before it came to that.
+        // The daemon may have crashed before it deleted the former CA.
         if let [only] = self.raft.local().authorities.as_slice() {
             Authority::forget_former(&self.paths.data, &only.fingerprint)?;
         }
@@ -123,12 +124,12 @@ impl Certificates {
             }
             told = result.as_ref().err().cloned().unwrap_or_default();
             for ask in waiting {
-                // Who hung up reads it in the status.
+                // A client that has disconnected can see the result in the status.
                 let _ = ask.send(result.clone().map(|()| self.said()));
             }
             tokio::select! {
                 ask = asked.recv() => match ask {
-                    // Taken up at once, with what else is due.
+                    // Requeue it; the next round starts immediately and handles it.
                     Some(ask) => drop(self.asks.send(ask)),
                     None => return,
                 },
@@ -153,7 +154,7 @@ impl Certificates {
         )
     }
 
-    /// Everything that is due.
+    /// Performs all steps that are due.
     async fn round(&self, asked: bool) -> Result<(), String> {
         let state = self.raft.local();
         let leads = self.raft.leadership().borrow().mine;
@@ -191,7 +192,8 @@ impl Certificates {
         answer.outcome.message().map_or(Ok(()), Err)
     }
 
-    /// A new key, signed, on disk, on all connections; then the others hear that the old one ends.
+    /// Generates a key, has it signed, stores it and switches all connections to it. Then announces
+    /// to the cluster that the old certificate is retired.
     async fn renew(&self, authority: &str, state: &State) -> Result<(), String> {
         let known = state
             .credentials
@@ -225,7 +227,7 @@ impl Certificates {
         }
     }
 
-    /// None where the key of that authority is not here.
+    /// Signs a request. Returns `None` if this node does not hold that CA's key.
     fn sign(
         &self,
         request: &[u8],
@@ -249,14 +251,14 @@ impl Certificates {
         )
     }
 
-    /// Whether a remote node needs another certificate by now.
+    /// Whether a remote node's certificate is due for renewal.
     pub(super) fn remote_is_due(&self, shown: &Shown) -> bool {
         let state = self.raft.local();
         let days = options::integer(&state.cib, LIFETIME);
         remote_is_due(shown, &state, wall_s(), days)
     }
 
-    /// A certificate for a remote node, which names that one and nobody else.
+    /// Signs a certificate that is valid only for the named remote node.
     pub(super) fn sign_remote(&self, request: &[u8], name: &NodeName) -> Result<String, String> {
         let authority = self.signing()?;
         let (cluster, _) = self.keys.identity();
@@ -267,7 +269,7 @@ impl Certificates {
             .map_err(|e| e.to_string())
     }
 
-    /// The authority that signs at present.
+    /// Returns the current signing CA.
     pub(super) fn signing(&self) -> Result<Arc<Authority>, String> {
         let state = self.raft.local();
         let signing = state.signing().map(|it| it.fingerprint.clone());
@@ -276,7 +278,7 @@ impl Certificates {
         authority.ok_or_else(|| "the authority's key is not here".into())
     }
 
-    /// All authorities whose keys are here.
+    /// Returns all CAs whose keys this node holds.
     pub(super) fn authorities(&self) -> Vec<Arc<Authority>> {
         let held = self.held.lock().expect("no panic while held");
         held.values().cloned().collect()
@@ -295,7 +297,7 @@ impl Certificates {
         self.look().map_err(|e| e.to_string())
     }
 
-    /// The first member that can answer does.
+    /// Queries the other members in turn and returns the first successful response.
     async fn ask_around(&self, question: &Question, state: &State) -> Result<String, String> {
         let mut failed = Vec::new();
         for member in state.members.values().filter(|it| it.id != self.me) {
@@ -307,7 +309,7 @@ impl Certificates {
         Err(format!("nobody can help: {}", failed.join("; ")))
     }
 
-    /// What another member asks.
+    /// Handles a request from another member.
     pub(super) async fn answer(&self, from: NodeId, question: Question) -> PeerAnswer {
         let state = self.raft.local();
         let Some(member) = state.members.get(&from) else {
@@ -320,7 +322,7 @@ impl Certificates {
                 generation,
                 authority,
             } => match STANDARD.decode(request) {
-                // Whoever asks gets one for itself, and for nobody else.
+                // A member can obtain a certificate only for itself.
                 Ok(request) => self
                     .sign(&request, from, generation, &authority)
                     .unwrap_or_else(|| Err("the authority's key is not here".into())),
@@ -340,7 +342,7 @@ impl Certificates {
         }
     }
 
-    /// A new certificate for this node, whether one is due or not.
+    /// Renews this node's certificate, even if renewal is not due.
     async fn renew_now(&self) -> Result<String, String> {
         let (done, result) = oneshot::channel();
         let ending = || "the daemon is ending".to_owned();
@@ -348,7 +350,7 @@ impl Certificates {
         result.await.map_err(|_| ending())?
     }
 
-    /// The same for any member; what it says about it.
+    /// Renews any member's certificate and returns that member's confirmation.
     pub(super) async fn renew_member(&self, id: NodeId) -> Result<String, String> {
         match id == self.me {
             true => self.renew_now().await,
@@ -356,7 +358,8 @@ impl Certificates {
         }
     }
 
-    /// A new authority, which is trusted, signs, and replaces the present one as members get to know it.
+    /// Creates a new CA. As members learn of it, it becomes trusted, then signs, then replaces the
+    /// current CA.
     pub(super) async fn replace_authority(&self) -> Result<String, Failure> {
         let tls = |e: crate::rpc::Error| (e.exit(), e.to_string());
         let state = self.raft.barrier().await.map_err(unwritten)?;
@@ -376,7 +379,7 @@ impl Certificates {
             present: record(&present),
             new: record(&new),
         };
-        // On disk first: what the cluster trusts must be able to sign.
+        // Persist the key first: a CA that the cluster trusts must be able to sign.
         self.look().map_err(tls)?;
         let before = state.authorities.get(1);
         let before = before.and_then(|newest| self.held(&newest.fingerprint));

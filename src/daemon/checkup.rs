@@ -1,4 +1,4 @@
-//! What this node knows of itself that others can't see: clock, agents, names, interfaces, certificate, guard.
+//! Collects node-local diagnostics: clock, agents, name resolution, interfaces, certificate, guard.
 
 use std::io::Read as _;
 use std::net::SocketAddr;
@@ -15,13 +15,13 @@ use crate::sbd;
 use crate::terms::AgentName;
 use crate::xml;
 
-/// A node that says nothing within this time is silent.
+/// A node that does not respond within this time is reported as unresponsive.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Looks at a busy cluster, until its nodes have applied the same writes.
+/// Maximum number of attempts to sample all nodes of a busy cluster at the same log index.
 const LOOKS: u32 = 5;
 
-/// What all members say, in the order of their ids.
+/// Collects the reports of all members, ordered by node ID.
 pub(super) async fn all(service: &Service, request: CheckupRequest) -> Vec<NodeReport> {
     let members = service.raft.local().members.clone();
     let mut reports = Vec::new();
@@ -38,13 +38,13 @@ pub(super) async fn all(service: &Service, request: CheckupRequest) -> Vec<NodeR
             }
             look_again(service, &mut reports).await;
         }
-        // A cluster that is so busy has no two nodes that can be compared.
+        // The cluster is too busy for the nodes' CIBs to be compared.
         reports.iter_mut().for_each(|report| report.cib = None);
     }
     reports
 }
 
-/// Whether all that answered have applied the same writes.
+/// Whether all nodes that responded have applied the same log index.
 fn same_moment(reports: &[NodeReport]) -> bool {
     let mut known = reports
         .iter()
@@ -72,14 +72,14 @@ async fn look_again(service: &Service, reports: &mut [NodeReport]) {
     }
 }
 
-/// What another one says. Its clock is compared at the middle of the question and the answer.
+/// Requests another member's report. Its clock is compared at the midpoint of the round trip.
 async fn of(service: &Service, member: &Member, request: &CheckupRequest) -> NodeReport {
     let silent = |why: String| NodeReport {
         name: member.name.to_string(),
         silent: Some(why),
         ..NodeReport::default()
     };
-    // The first question may have to make the connection: its time says nothing of clocks.
+    // The first request may include connection setup, which distorts the clock measurement.
     let mut report = silent("it was not asked".into());
     for asked in [&CheckupRequest::default(), request] {
         let (began, wall) = (Mono::now(), wall_ms());
@@ -89,7 +89,7 @@ async fn of(service: &Service, member: &Member, request: &CheckupRequest) -> Nod
             Ok(said) => said,
             Err(why) => return silent(why),
         };
-        // The short question tells the clock, the long one everything else.
+        // The short request measures the clock; the full one returns everything else.
         let first = *asked == CheckupRequest::default();
         let half = i64::try_from(round_trip_ms / 2).unwrap_or(0);
         let clock = match first {
@@ -108,7 +108,7 @@ async fn of(service: &Service, member: &Member, request: &CheckupRequest) -> Nod
     report
 }
 
-/// What this node says.
+/// Builds this node's report.
 pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeReport {
     let guard = service
         .feeder
@@ -130,7 +130,7 @@ pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeRepor
         .lock()
         .expect("no panic while held")
         .clone();
-    // Files, names and interfaces are asked for with calls that block.
+    // Reading files, resolving names and listing interfaces are blocking calls.
     let asked = tokio::task::spawn_blocking(move || NodeReport {
         name,
         silent: None,
@@ -176,13 +176,13 @@ pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeRepor
     asked.await.unwrap_or_default()
 }
 
-/// What is free on the disk of the node's directory, in mebibytes.
+/// Returns the free space on the file system of the node directory, in MiB.
 pub(super) fn free_mib(place: &Place) -> Option<u64> {
     let disk = rustix::fs::statvfs(place.own_agents.parent()?).ok()?;
     Some(disk.f_bavail.saturating_mul(disk.f_frsize) >> 20)
 }
 
-/// The digest of an agent's file, if it is installed here. Of units of systemd nothing is said.
+/// Returns the digest of an agent's file, if it is installed. systemd units have no digest.
 fn digest(place: &Place, agent: &str) -> Option<String> {
     let mut parts = agent.split(':');
     let (class, second, third) = (parts.next()?, parts.next()?, parts.next());
@@ -191,7 +191,7 @@ fn digest(place: &Place, agent: &str) -> Option<String> {
         (_, Some(kind)) => find::find(place, &AgentName::new(class, Some(second), kind)).ok()?,
         (_, None) => find::find(place, &AgentName::new(class, None, second)).ok()?,
     };
-    // Agents that are links to this program are as new as it is, and it is large.
+    // Agents that link to this binary are identified by its version; it is too large to hash.
     let own = std::env::current_exe().and_then(std::fs::canonicalize);
     if own.is_ok_and(|own| std::fs::canonicalize(&path).is_ok_and(|path| path == own)) {
         return Some(format!("systole {}", env!("CARGO_PKG_VERSION")));
@@ -210,7 +210,7 @@ fn digest(place: &Place, agent: &str) -> Option<String> {
     Some(hex.map(|byte| format!("{byte:02x}")).collect())
 }
 
-/// The interface that has this address, and its MTU.
+/// Returns the name and MTU of the interface that has this address.
 fn mtu(address: SocketAddr) -> Option<(String, u64)> {
     let mut all = nix::ifaddrs::getifaddrs().ok()?;
     let has = |storage: &nix::sys::socket::SockaddrStorage| {

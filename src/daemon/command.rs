@@ -1,4 +1,4 @@
-//! The commands around a daemon: found a cluster, let nodes in, join, stop.
+//! Node setup commands: create a cluster, issue join tokens, join, and install support files.
 
 use std::io::{BufRead as _, BufReader, IsTerminal as _, Read, Write as _};
 use std::net::SocketAddr;
@@ -15,9 +15,9 @@ use crate::raft::MemberRole;
 use crate::rpc::{self, AdminAnswer, AdminRequest, Paths};
 use crate::terms::{CrmExit, NodeName, span};
 
-/// How long a question to the daemon may take.
+/// Timeout for a request to the daemon.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The unit of a node.
+/// The systemd unit of a node.
 const NODE: &str = "systole.service";
 
 /// `systole init`.
@@ -32,13 +32,14 @@ pub struct Init {
     manner: Manner,
 }
 
-/// How a node is made.
+/// Options for creating a node.
 #[derive(Debug, Args)]
 pub(super) struct Manner {
-    /// Do not start the node. Else it runs at once and after each boot, if systemd knows its unit
+    /// Do not start the node. By default it is started now and enabled at boot, if its systemd unit
+    /// is installed
     #[arg(long)]
     no_start: bool,
-    /// Make the node although its name, its address, its ports or its clock are wrong
+    /// Create the node even if the checks of its name, address, ports or clock fail
     #[arg(long)]
     force: bool,
 }
@@ -54,29 +55,29 @@ pub struct Join {
     manner: Manner,
 }
 
-/// A join token, as it is handed over. Whoever reads the list of processes must not be able to take it.
+/// The source of a join token. It must be possible to keep the token out of the process list.
 #[derive(Debug, Args)]
 pub(super) struct GivenToken {
-    /// What `systole token`, with or without `--short`, printed on a member of the cluster. `-` reads it from standard input:
-    /// other users see the arguments of a command
+    /// Token printed by `systole token` (with or without `--short`) on a cluster member. Use `-` to
+    /// read it from standard input, since other users can see command-line arguments
     #[arg(required_unless_present = "file", conflicts_with = "file")]
     token: Option<String>,
-    /// File with the token
+    /// Read the token from this file
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
 }
 
 impl GivenToken {
-    /// More than any token has.
+    /// Read limit in bytes, larger than any token.
     const MOST: u64 = 16 << 10;
 
-    /// The token, and the cluster's clock where a member was asked for it.
+    /// Returns the token, and the cluster's time if a member was contacted to resolve it.
     pub(super) fn read(&self) -> Result<(rpc::Token, Option<i64>), Failure> {
         let text = match (self.token.as_deref(), &self.file) {
             (Some("-"), _) => {
                 let input = std::io::stdin();
                 if input.is_terminal() {
-                    // Nobody is there to read it when standard error is gone.
+                    // If standard error is closed, the prompt is not needed.
                     let _ = write!(std::io::stderr(), "token: ");
                 }
                 first_line(input, "standard input")?
@@ -98,7 +99,7 @@ impl GivenToken {
     }
 }
 
-/// Up to where a person pressed Enter, too.
+/// Reads one line, so that interactive input ends at Enter.
 fn first_line(from: impl Read, name: &str) -> Result<String, Failure> {
     let mut text = String::new();
     let mut from = BufReader::new(from.take(GivenToken::MOST));
@@ -115,42 +116,44 @@ fn unreadable(name: &str, e: &std::io::Error) -> Failure {
 /// `systole token`.
 #[derive(Debug, Args)]
 pub struct Token {
-    /// Directory of the node
+    /// Node directory
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
-    /// What the new node does: voter, learner (runs resources, has no vote) or witness (only votes)
+    /// Role of the new node: voter, learner (runs resources, does not vote) or witness (only votes)
     #[arg(long, default_value = "voter")]
     role: MemberRole,
-    /// For how long the token can be used: 1h if not given, and 90d for a program's
+    /// How long the token is valid. Default: 1h, or 90d for an API token
     #[arg(long, value_name = "SPAN")]
     valid: Option<String>,
-    /// The token is for the remote node of this name, which becomes no member: `systole remote join` takes it
+    /// Create a token for the named remote node, which does not become a member; use it with
+    /// `systole remote join`
     #[arg(long, value_name = "NAME", conflicts_with = "role")]
     remote: Option<String>,
-    /// Print a short one, which a person can type: the address of a member and a code
+    /// Print a short token that is easy to type: a member's address and a code
     #[arg(long)]
     short: bool,
     #[command(flatten)]
     invited: Invited,
 }
 
-/// What a node is told about itself.
+/// Options that describe the local node.
 #[derive(Debug, Args)]
 struct Node {
-    /// Directory of the node
+    /// Node directory
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
-    /// Name of this node; the host's if not given
+    /// Name of this node. Default: the host name
     #[arg(long)]
     name: Option<String>,
-    /// Where this node listens and the others find it, ADDRESS[:PORT] (5405); one for each network, the preferred one first.
-    /// The nodes of a cluster reach each other there over TCP, at this port and, for leases, the next one. If not given: the
-    /// machine's only address, or the one that leads to the cluster
+    /// Address on which this node listens for its peers, as ADDRESS[:PORT] (default port 5405).
+    /// Give one per network, the preferred one first. Nodes connect over TCP to this port and, for
+    /// leases, to the next one. Default: the machine's only address, or the one with a route to the
+    /// cluster
     #[arg(long = "address", value_name = "ADDRESS")]
     addresses: Vec<String>,
 }
 
-/// Founds a cluster.
+/// Creates a cluster.
 pub fn init(init: &Init) -> ExitCode {
     finish("init", || {
         let mut addresses = init.node.addresses()?;
@@ -181,7 +184,7 @@ pub fn init(init: &Init) -> ExitCode {
     })
 }
 
-/// Gets into a cluster.
+/// Joins a cluster.
 pub fn join(join: &Join) -> ExitCode {
     finish("join", || {
         let paths = Paths::of(join.node.dir.as_deref());
@@ -236,7 +239,7 @@ pub fn token(token: &Token) -> ExitCode {
     })
 }
 
-/// Makes links by which tools are called.
+/// Creates the symlinks for the command-line tools.
 pub fn links(dir: &Path, force: bool) -> ExitCode {
     finish("links", || {
         let program = std::env::current_exe().map_err(|e| (CrmExit::OS, e.to_string()))?;
@@ -271,7 +274,7 @@ pub fn man(dir: &Path, systole: clap::Command) -> ExitCode {
     })
 }
 
-/// Writes the files by which other programs check a CIB.
+/// Writes the schemas that other tools use to validate a CIB.
 pub fn schemas(dir: &Path) -> ExitCode {
     finish("schemas", || {
         let written =
@@ -280,7 +283,8 @@ pub fn schemas(dir: &Path) -> ExitCode {
     })
 }
 
-/// Prints the systemd unit of a node, or of a remote node. It starts this very program.
+/// Prints the systemd unit of a node, a remote node or the web server. The unit runs the current
+/// binary.
 pub fn unit(remote: bool, web: bool) -> ExitCode {
     finish("unit", || {
         let text = match (remote, web) {
@@ -300,11 +304,12 @@ pub fn unit(remote: bool, web: bool) -> ExitCode {
     })
 }
 
-/// Where packages put the program.
+/// Where packages install the binary.
 const PACKAGED: &str = "/usr/sbin/systole";
 
 impl Manner {
-    /// Starts the node's unit if there is one and nobody said otherwise; tells whether it runs.
+    /// Starts the node's unit, unless it is not installed or `--no-start` was given. Returns
+    /// whether it was started.
     pub(super) fn start(&self, unit: &str, dir: Option<&Path>) -> Result<bool, Failure> {
         let can = !self.no_start && boot::can_start(unit, dir);
         if can {
@@ -337,7 +342,7 @@ impl Node {
     }
 }
 
-/// For a command that has one thing to wait for.
+/// Builds a single-threaded runtime for a command that awaits one future.
 pub(super) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()

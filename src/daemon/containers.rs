@@ -1,6 +1,7 @@
-//! Containers of bundles, as seen by the member next to them. Before one is started its host has the file that the container
-//! proves itself with; when the connection finds it without a certificate, it gets one. `rpc/newcomer.rs` says how, and who
-//! could pretend to be whom.
+//! Enrollment of bundle containers by the member that hosts them. Before a container starts, its
+//! host writes the key file that the container authenticates with. If the container has no
+//! certificate when the member connects, it is issued one. See `rpc/newcomer.rs` for the protocol
+//! and its impersonation risks.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,13 +13,13 @@ use crate::raft::Raft;
 use crate::rpc::{self, Introduction, Keyring, Secret};
 use crate::terms::NodeName;
 
-/// What this member does for containers.
+/// This member's container enrollment service.
 pub(super) struct Containers {
     certificates: Arc<Certificates>,
     keys: Keyring,
     raft: Raft,
     path: PathBuf,
-    /// Several may be started at once, and all want the same file.
+    /// Serializes writes of the key file, since several containers may start at once.
     writing: Mutex<()>,
 }
 
@@ -33,7 +34,7 @@ impl Containers {
         })
     }
 
-    /// Sees to what a container finds here, before its agent starts it.
+    /// Writes the key file, if the container mounts it, before the agent starts the container.
     pub(super) fn prepare(&self, call: &Invocation) -> Result<(), String> {
         if !mounts_authkey(&call.params) {
             return Ok(());
@@ -43,14 +44,15 @@ impl Containers {
         rpc::keep_authkey(&self.path, &text).map_err(|e| e.to_string())
     }
 
-    /// The file as the cluster makes it.
+    /// Returns the cluster-generated content of the key file.
     pub(super) fn authkey(&self) -> Result<String, String> {
         let signing = self.certificates.signing()?;
         let trusted: Vec<String> = self.keys.trusted().into_values().collect();
         Ok(rpc::authkey(&signing, &trusted))
     }
 
-    /// Gives a certificate for this name to who listens there, if it is a container that has none. False if not.
+    /// Issues a certificate for `name` to the server, if it is a container without one. Returns
+    /// false otherwise.
     pub(super) async fn introduce(
         &self,
         name: &NodeName,
@@ -74,7 +76,8 @@ impl Containers {
     }
 }
 
-/// Whether what an agent starts gets to see the file: the policy gives that to each container of a bundle with a resource inside.
+/// Whether the agent's container mounts the key file. The policy engine adds that mount to every
+/// bundle container that has a primitive.
 pub(super) fn mounts_authkey(params: &[(String, String)]) -> bool {
     let mut options = params.iter().filter(|(name, _)| name == "run_opts");
     options.any(|(_, value)| {
@@ -91,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn containers_of_bundles_are_known_by_their_mounts() {
+    fn detects_bundle_containers_by_their_mounts() {
         let with = |options: &str| mounts_authkey(&[("run_opts".into(), options.into())]);
         assert!(with(
             " -e PCMK_stderr=1 -v /etc/pacemaker/authkey:/etc/pacemaker/authkey -p 80:80 "

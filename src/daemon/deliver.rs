@@ -1,6 +1,6 @@
-//! Orders to other nodes: said again until they are taken, refused, or pointless. What came of them is
-//! read from the CIB, never from the answer. Of what will not be carried out there is nothing to read, so whoever
-//! knows of that tells the coordinator ([`Teller`]).
+//! Delivers commands to other nodes, retrying until they are accepted, rejected or obsolete.
+//! Results are read from the CIB, never from the response. A command that will not run leaves no
+//! result there, so the node that knows this notifies the coordinator ([`Teller`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,28 +17,30 @@ use crate::rpc::{PeerAnswer, PeerRequest, Peers};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, NodeName, Term, TransitionKey};
 
-/// Between two attempts.
+/// Retry interval.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// How often an order is refused before the coordinator decides anew. A node that was just granted its first lease may
-/// hear of that a little later than of the order.
+/// Number of rejections of a command before the coordinator replans. A node may receive a command
+/// slightly before it learns of its first lease.
 pub(super) const REFUSALS: u32 = 5;
 
-/// A coordinator is told this often that something will not be done; after that, its own patience ends soon.
+/// Maximum attempts to notify the coordinator that an action will not run. Its own timeout expires
+/// soon afterwards.
 const TELLINGS: u32 = 600;
 
-/// The life that each node which is there is in, as far as the coordinator has heard (`Effect::Life`): an order is for one
-/// life of a node only. What was ordered before is recovered elsewhere, and must not be carried out by the node that comes
-/// back, however late it arrives.
+/// The incarnation of each online node, as known to the coordinator (`Effect::Life`). A command is
+/// valid for one incarnation only. Work sent to an earlier incarnation is recovered elsewhere, so
+/// the returning node must not execute it, however late it arrives.
 pub(super) type Lives = watch::Sender<BTreeMap<NodeId, u64>>;
 
-/// Whether this node takes an order: it may run resources, and still lives the life that the order is for.
+/// Checks that this node may accept a command: it holds a run lease and is still in the command's
+/// incarnation.
 pub(super) fn taken(me: &presence::View, life: u64) -> Result<(), &'static str> {
     if seeded(Bug::TakeAnyOrder) {
         return Ok(());
     }
     if !me.held {
-        // What this node ran is being stopped; the cluster will hear of it as a new life.
+        // This node's resources are being stopped; it will rejoin as a new incarnation.
         return Err("it holds no run lease");
     }
     if me.incarnation != life {
@@ -47,7 +49,7 @@ pub(super) fn taken(me: &presence::View, life: u64) -> Result<(), &'static str> 
     Ok(())
 }
 
-/// Tells whoever coordinates that an action will not be carried out.
+/// Notifies the current coordinator that an action will not be executed.
 #[derive(Clone)]
 pub(super) struct Teller {
     raft: Raft,
@@ -64,14 +66,16 @@ impl Teller {
         }
     }
 
-    /// Tells it in the background, as long as the same coordinator may be waiting.
+    /// Sends the notification in the background, retrying while the same coordinator may be
+    /// waiting.
     pub(super) fn not_done(&self, key: TransitionKey, why: String) {
         let this = self.clone();
         let leadership = this.raft.leadership();
         let term = leadership.borrow().term;
         tokio::spawn(async move {
             for _ in 0..TELLINGS {
-                // Before the first time, too: it will perhaps give the same order again, and must not do that in a flash.
+                // Also sleep before the first attempt: the coordinator may reissue the command, and
+                // must not busy-loop.
                 tokio::time::sleep(AGAIN).await;
                 let now = *leadership.borrow();
                 if now.term > term {
@@ -93,7 +97,7 @@ impl Teller {
         });
     }
 
-    /// The same for a node that is alone, whose coordinator is its own.
+    /// Notifies the local coordinator of an isolated node.
     pub(super) fn not_done_alone(&self, key: TransitionKey, why: String) {
         let coordinator = self.coordinator.clone();
         tokio::spawn(async move {
@@ -103,7 +107,8 @@ impl Teller {
     }
 }
 
-/// Delivers in the background, as long as `term` is the newest one known here and the node lives on.
+/// Delivers a command in the background, while `term` is the newest known term and the target's
+/// incarnation is unchanged.
 pub(super) fn order(
     teller: &Teller,
     newest: &Arc<AtomicU64>,
@@ -115,7 +120,8 @@ pub(super) fn order(
     let (teller, newest) = (teller.clone(), Arc::clone(newest));
     let mut lives = lives.subscribe();
     let Some(life) = lives.borrow().get(&to).copied() else {
-        // The coordinator has heard that before it decided this, and may not hear it again.
+        // The coordinator was notified of this before it issued the command, and may not be
+        // notified again.
         let why = format!("node {to} is not there: nothing is ordered");
         return teller.not_done(command.key().clone(), why);
     };
@@ -141,7 +147,8 @@ pub(super) fn order(
                         }
                     }
                     Ok(_) => return,
-                    // The coordinator gives up when presence does; until then the node may answer.
+                    // The coordinator gives up when the failure detector does; until then the node
+                    // may respond.
                     Err(e) => tracing::debug!("an order did not reach node {to}: {e}"),
                 }
                 tokio::time::sleep(AGAIN).await;
@@ -156,7 +163,7 @@ pub(super) fn order(
     });
 }
 
-/// Says something once.
+/// Sends a request once, without retrying.
 pub(super) fn tell(peers: &Peers, to: NodeId, request: PeerRequest) {
     let peers = peers.clone();
     tokio::spawn(async move {
@@ -171,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_order_that_comes_late_is_for_somebody_else() {
+    fn rejects_command_for_earlier_incarnation() {
         let me = presence::View {
             held: true,
             incarnation: 7,

@@ -1,9 +1,10 @@
-//! What only time brings about, looked for by whoever leads: a change that nobody confirmed is taken back, and what `move`
-//! and `ban` were told to end is removed once it has ended. A leader that dies leaves it to the next one, because all that
-//! is needed is in the replicated state; done twice it does no harm, because the state itself checks.
+//! Time-based tasks of the leader: rolls back unconfirmed changes, and removes expired `move` and
+//! `ban` constraints. All required data is replicated, so a new leader continues the work.
+//! Repeating a task is harmless, because the state machine validates it.
 //!
-//! Whose clock says until when a change is on trial is another machine's, and the two may differ by more than the trial lasts.
-//! So each node counts from when the change arrived at it, and the one that leads goes by that.
+//! The deadline of an unconfirmed change comes from another machine's clock, and the skew may
+//! exceed the confirmation period. Each node therefore times the period from when it received the
+//! change, and the leader uses its own timer.
 
 use std::time::Duration;
 
@@ -14,24 +15,25 @@ use crate::counts;
 use crate::raft::{Answer, ClusterChange, Error, Raft, State};
 use crate::terms::NodeName;
 
-/// Between two looks.
+/// Interval between checks.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Something to be done now.
+/// A task that is due.
 #[derive(Debug, PartialEq)]
 enum Chore {
-    /// Nobody confirmed this change in time.
+    /// Roll back this change, which was not confirmed in time.
     TakeBack(u64),
-    /// The time of these constraints is over.
+    /// Remove these expired constraints.
     Clear(Vec<String>, Box<Patch>),
 }
 
-/// The change on trial, and since when it is here.
+/// The number of the unconfirmed change, and when this node first saw it.
 #[derive(Debug, Default)]
 struct OnTrial(Option<(u64, Mono)>);
 
 impl OnTrial {
-    /// The number of the change whose time is over. Asked whenever something changed, as that is when the time begins.
+    /// Returns the number of the change whose confirmation period has expired. Call it on every
+    /// state change, since that starts the timer.
     fn over(&mut self, state: &State, now: Mono) -> Option<u64> {
         let trial = state.trial.as_deref();
         let seen = self
@@ -44,7 +46,7 @@ impl OnTrial {
     }
 }
 
-/// Looks again and again.
+/// Runs the housekeeping loop.
 pub(super) async fn keep(raft: Raft, name: NodeName) {
     let mut pause = tokio::time::interval(PAUSE);
     pause.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -78,14 +80,14 @@ pub(super) async fn keep(raft: Raft, name: NodeName) {
                     }
                     Some(why) => tracing::warn!("{what}: {why}"),
                 },
-                // It is still due, and looked at again.
+                // The task is still due and will be retried.
                 Err(e) => tracing::warn!("{what}: {e}"),
             }
         }
     }
 }
 
-/// In the laboratory, a host's wall clock jumps when the number in a file says so.
+/// For test clusters: offsets the wall clock by the number of seconds in a file.
 pub(super) async fn follow_clock(file: std::path::PathBuf) {
     loop {
         let text = tokio::fs::read_to_string(&file).await.unwrap_or_default();
@@ -108,7 +110,7 @@ fn due(state: &State, over: Option<u64>, now_s: i64) -> Vec<Chore> {
         new.child_or_new("configuration")
             .child_or_new("constraints")
             .retain_children(|child| !child.id().is_some_and(|id| over.iter().any(|it| it == id)));
-        // With its version: a constraint that was made anew meanwhile under the same id stays.
+        // The patch is versioned, so a constraint recreated meanwhile with the same ID is kept.
         let mut made = patch::diff(old, &new);
         if let Some(target) = &mut made.target {
             target.epoch += 1;
@@ -180,7 +182,7 @@ mod tests {
         <date_expression id='t' operation='lt' end='1970-01-01 00:01:00Z'/></rule></rsc_location>";
 
     #[test]
-    fn a_trial_lasts_as_long_as_was_said_whatever_the_clocks_say() {
+    fn confirmation_period_is_independent_of_clock_skew() {
         let on_trial = |number, since_s| State {
             trial: Some(Arc::new(Trial {
                 number,
@@ -195,7 +197,7 @@ mod tests {
             ..state("")
         };
         let at = |s: u64| Mono(5_000 + s * 1000);
-        // Made on a machine whose clock is an hour behind, and on one that is an hour ahead.
+        // Changes from machines whose clocks are an hour behind and an hour ahead.
         for since_s in [wall_s() - 3600, wall_s() + 3600] {
             let (mut watch, first) = (OnTrial::default(), on_trial(7, since_s));
             assert_eq!(watch.over(&first, at(0)), None);
@@ -210,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ban_is_removed_when_its_time_is_over_and_only_if_nothing_changed_meanwhile() {
+    fn removes_expired_ban_only_if_the_cib_is_unchanged() {
         let now = state(BAN);
         assert_eq!(due(&now, None, 59), []);
         let chores = due(&now, None, 60);

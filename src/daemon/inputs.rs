@@ -1,8 +1,8 @@
-//! What the coordinator decided on is kept, so that a decision can be replayed and explained later: one compressed file
-//! for each transition, in three series that each begin again at 0 when they are full. // rules/cluster §9.1
+//! Saves scheduler inputs, so that a decision can be replayed and explained later: one compressed
+//! file per transition, in three series that each wrap around to 0. // rules/cluster §9.1
 //!
-//! Nothing waits for it: a thread of its own compresses and writes. When that falls behind, or the disk is full, an input is
-//! not kept, which is logged, and the transition goes on.
+//! A separate thread compresses and writes, so nothing blocks. If it falls behind or the disk is
+//! full, the input is dropped with a log message and the transition continues.
 
 use std::hash::{Hash, Hasher};
 use std::io::{self, Write};
@@ -16,35 +16,35 @@ use crate::cli::saved::{self, Name, Series};
 use crate::clock;
 use crate::graph::Graph;
 
-/// So many may wait; then newer ones are not kept.
+/// Queue capacity. Newer inputs are dropped when the queue is full.
 const WAITING: usize = 8;
 
-/// One decision.
+/// One run of the policy engine.
 pub(super) struct Decided {
-    /// What the policy saw.
+    /// The input CIB.
     pub(super) cib: Cib,
-    /// When.
+    /// The time of the run.
     pub(super) now_s: i64,
-    /// The number that the transition gets.
+    /// The transition number.
     pub(super) transition: i64,
-    /// Whether it was wrong, or the policy warned.
+    /// The series, which depends on whether the policy engine reported errors or warnings.
     pub(super) series: Series,
-    /// Whether the cluster is small enough for reasons to be looked for beside its work.
+    /// Whether the cluster is small enough to compute explanations in the background.
     pub(super) is_explained: bool,
-    /// How many of the series are kept; less than 0 is all, 0 none.
+    /// Number of files to keep in the series; negative keeps all, 0 none.
     pub(super) keep: i64,
-    /// A number that tells what came of it from what came of another.
+    /// Fingerprint of the resulting graph.
     pub(super) outcome: u64,
 }
 
-/// Hands decisions to the thread that keeps them.
+/// Handle to the thread that saves scheduler inputs.
 #[derive(Clone)]
 pub(super) struct Keeper {
     decisions: mpsc::SyncSender<Decided>,
 }
 
 impl Keeper {
-    /// Below the node's directory.
+    /// Starts the thread, which writes below the node directory.
     pub(super) fn start(data: &Path) -> io::Result<Self> {
         let (decisions, waiting) = mpsc::sync_channel::<Decided>(WAITING);
         let mut shelf = Shelf {
@@ -74,7 +74,7 @@ impl Keeper {
         Ok(Self { decisions })
     }
 
-    /// Keeps one. Never waits.
+    /// Queues an input for saving. Never blocks.
     pub(super) fn keep(&self, decided: Decided) {
         let number = decided.transition;
         if self.decisions.try_send(decided).is_err() {
@@ -85,10 +85,10 @@ impl Keeper {
     }
 }
 
-/// So many resources of a transition are told of.
+/// Maximum number of resources explained in the log per transition.
 const TOLD: usize = 8;
 
-/// What a transition does and why, in the words of `crm explain`.
+/// Logs what a transition does and why, as `crm explain` would.
 fn tell(decided: &Decided) {
     if !decided.is_explained {
         return;
@@ -99,7 +99,7 @@ fn tell(decided: &Decided) {
     }
 }
 
-/// Tells a graph from another one without keeping it: what is done, where, and after what.
+/// Hashes a graph's actions, their nodes and their dependencies.
 pub(super) fn fingerprint(graph: &Graph) -> u64 {
     let mut hasher = std::hash::DefaultHasher::new();
     for synapse in &graph.synapses {
@@ -111,15 +111,15 @@ pub(super) fn fingerprint(graph: &Graph) -> u64 {
     hasher.finish()
 }
 
-/// The files.
+/// The on-disk store of scheduler inputs.
 struct Shelf {
     data: PathBuf,
-    /// The one before, with what came of it.
+    /// CIB digest, graph fingerprint and file name of the previous input.
     last: Option<(String, u64, Name)>,
 }
 
 impl Shelf {
-    /// Writes one file, unless the last one says the same.
+    /// Writes one file, unless the input and its outcome equal the previous ones.
     fn keep(&mut self, decided: Decided) -> io::Result<Option<Name>> {
         if decided.keep == 0 {
             return Ok(None);
@@ -154,13 +154,13 @@ impl Shelf {
     }
 }
 
-/// The counter; without a readable one it begins at 0.
+/// Reads the sequence counter; 0 if it is unreadable.
 fn next_number(counter: &Path) -> u32 {
     let text = std::fs::read_to_string(counter).unwrap_or_default();
     text.trim().parse().unwrap_or(0)
 }
 
-/// A file appears whole or not at all. Losing the last one with the machine is no harm, so nothing waits for the disk.
+/// Writes a file atomically, without fsync: losing the last one in a crash is harmless.
 fn put(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let beside = path.with_extension("new");
     let mut file = std::fs::OpenOptions::new()
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_series_begins_again_and_overwrites_the_oldest() {
+    fn full_series_wraps_and_overwrites_the_oldest() {
         let data = tempfile::tempdir().expect("a temporary folder");
         let shelf = || Shelf {
             data: data.path().to_owned(),
@@ -219,7 +219,7 @@ mod tests {
         for epoch in 1..=2 {
             one.keep(decided(epoch, 3)).expect("it is written");
         }
-        // Another life of the daemon counts on.
+        // A restarted daemon continues the sequence.
         let mut two = shelf();
         for epoch in 3..=4 {
             two.keep(decided(epoch, 3)).expect("it is written");
@@ -253,7 +253,7 @@ mod tests {
 
     // rules/cluster §9.1
     #[test]
-    fn the_same_decision_is_kept_once_and_none_if_none_are_wanted() {
+    fn identical_input_is_saved_once_and_limit_zero_saves_none() {
         let data = tempfile::tempdir().expect("a temporary folder");
         let mut shelf = Shelf {
             data: data.path().to_owned(),
@@ -267,14 +267,14 @@ mod tests {
         assert_eq!(names(data.path()), ["pe-input-0.bz2", "pe-input.last"]);
         let other = shelf.keep(decided(2, -1)).expect("it is written");
         assert_ne!(first, other);
-        // The same CIB at another time may come to something else.
+        // The same CIB may give a different outcome at another time.
         let mut later = decided(2, -1);
         later.outcome = 1;
         assert_ne!(shelf.keep(later).expect("it is written"), other);
     }
 
     #[test]
-    fn a_series_that_became_shorter_begins_again() {
+    fn shortened_series_restarts_at_zero() {
         let data = tempfile::tempdir().expect("a temporary folder");
         let mut shelf = Shelf {
             data: data.path().to_owned(),
@@ -287,8 +287,8 @@ mod tests {
         assert_eq!(name.map(|name| name.number), Some(0));
     }
 
-    /// A rule that depends on the time, a resource with a secret that was changed, and no quorum: whatever a decision may
-    /// depend on.
+    /// Covers everything a decision can depend on: a time-based rule, a resource with a changed
+    /// secret, and no quorum.
     const CIB: &str = r#"<cib validate-with="pacemaker-4.0" have-quorum="0" dc-uuid="1"><configuration><crm_config>
         <cluster_property_set id="o"><nvpair id="o-n" name="no-quorum-policy" value="ignore"/>
         <nvpair id="o-f" name="fencing-enabled" value="false"/></cluster_property_set></crm_config>
@@ -304,7 +304,7 @@ mod tests {
         </lrm_resources></lrm></node_state></status></cib>"#;
 
     #[test]
-    fn a_kept_decision_comes_out_the_same() {
+    fn saved_input_replays_to_the_same_graph() {
         let cib = Cib::parse(CIB, &crate::xml::Limits::CIB).expect("it is XML");
         for now_s in [1_000, 1_000_000] {
             let data = tempfile::tempdir().expect("a temporary folder");

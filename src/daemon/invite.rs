@@ -1,4 +1,5 @@
-//! `systole token --web`: people and programs are let in over the network by somebody who has a shell here, with that person's rights.
+//! `systole token --web`: a local user grants browsers and API clients network access with that
+//! user's permissions.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
@@ -12,36 +13,38 @@ use crate::rpc::{
 };
 use crate::terms::{CrmExit, DateTime, span};
 
-/// Members that are away are waited for.
+/// Request timeout, long enough to wait for offline members.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Whoever listens on this very machine has answered by then.
+/// Timeout for the TCP probe of the local web server.
 const KNOCK: Duration = Duration::from_millis(500);
 
-/// Who is let in.
+/// Options of `systole token --web`.
 #[derive(Debug, Args)]
 pub(super) struct Invited {
-    /// Let no machine in but a browser, with your rights: print a link that is good once, for 5 minutes
+    /// Create a web UI login link with your permissions instead of a join token. It is valid once,
+    /// for 5 minutes
     #[arg(long, conflicts_with_all = ["role", "remote", "short"])]
     pub(super) web: bool,
-    /// With --web: print a token for a program instead, which is called this
+    /// With --web: create an API token with this name instead
     #[arg(long, requires = "web", value_name = "NAME")]
     name: Option<String>,
-    /// What the program may do, as far as you may: `read` if not given
+    /// Scope of the API token, limited by your own permissions. Default: `read`
     #[arg(long, requires = "name")]
     scope: Option<Scope>,
-    /// With --web: end the token of this name
+    /// With --web: revoke the API token with this name
     #[arg(long, requires = "web", value_name = "NAME", conflicts_with_all = ["name", "valid"])]
     revoke: Option<String>,
-    /// With --web: list the tokens of programs
+    /// With --web: list the API tokens
     #[arg(long, requires = "web", conflicts_with_all = ["name", "valid", "revoke"])]
     list: bool,
-    /// With --web: print the certificate that browsers and programs may trust to know the page
+    /// With --web: print the CA certificate with which browsers and API clients can verify the web
+    /// server
     #[arg(long, requires = "web", conflicts_with_all = ["name", "valid", "revoke", "list"])]
     authority: bool,
 }
 
 impl Invited {
-    /// Does it, and says what to print.
+    /// Sends the request to the daemon and returns the text to print.
     pub(super) fn invite(
         &self,
         dir: Option<&Path>,
@@ -104,7 +107,7 @@ impl Invited {
     }
 }
 
-/// Spans of the cluster end after weeks; those of tokens are months.
+/// Parses a token lifetime. Cluster time spans are limited to weeks, but tokens last months.
 fn seconds(text: &str) -> Result<i64, Failure> {
     let days = text.trim().strip_suffix('d').map(str::parse::<u32>);
     if let Some(Ok(days)) = days {
@@ -123,7 +126,7 @@ fn note(link: &str, code: &str, fingerprint: &str) -> String {
     )
 }
 
-/// The daemon makes notes also while nothing serves the page.
+/// Returns a hint if the web server is not running; the daemon issues login codes regardless.
 fn nobody_there(paths: &Paths) -> String {
     let listen = WebSettings::load(paths)
         .ok()
@@ -171,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_go_together_is_refused() {
+    fn rejects_conflicting_options() {
         let is_usage = |words: &str| {
             let words = std::iter::once("token").chain(words.split_whitespace());
             Tool::try_parse_from(words).is_ok()
@@ -200,14 +203,14 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_good_for_days() {
+    fn parses_token_lifetime_in_days() {
         assert_eq!(seconds("90d").ok(), Some(7_776_000));
         assert_eq!(seconds("2h").ok(), Some(7_200));
         assert!(seconds("soon").is_err_and(|why| why.1.contains("90d")));
     }
 
     #[test]
-    fn tokens_stand_below_each_other() {
+    fn token_table_columns_are_aligned() {
         let entry = |name: &str, user: &str| Entry {
             name: name.into(),
             scope: Scope::Read,

@@ -1,4 +1,4 @@
-//! Where the daemon's words go: the journal under systemd, otherwise standard error; and a file, where one is asked for.
+//! Log output: to the journal under systemd, otherwise to standard error, and optionally to a file.
 
 use std::fs::{File, OpenOptions};
 use std::path::Path;
@@ -9,12 +9,13 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::cli::out::Out;
 
-/// The variable that names a file to write to, as in Pacemaker's configuration; `none` is none.
+/// Environment variable with the log file path, as in Pacemaker; `none` disables the file.
 pub(super) const LOG_FILE: &str = "PCMK_logfile";
-/// A file that has become longer is put aside at the next start, as `FILE.1`.
+/// A log file larger than this is renamed to `FILE.1` at the next start.
 const LONGEST: u64 = 16 << 20;
 
-/// Starts logging. `SYSTOLE_LOG` filters, in tracing's syntax; the default is `info` for our own words.
+/// Initializes logging. `SYSTOLE_LOG` sets the filter in tracing's syntax; the default is `info`
+/// for Systole's own messages.
 pub fn init() {
     let filter = tracing_subscriber::EnvFilter::try_from_env("SYSTOLE_LOG")
         .unwrap_or_else(|_| "warn,systole=info,openraft=off".into());
@@ -42,7 +43,7 @@ pub fn init() {
             registry.with(layer).try_init()
         }
     };
-    // Tests start several daemons in one process: the first one's log serves all.
+    // Tests start several daemons in one process; they share the first subscriber.
     let _ = done;
     if let Some(e) = failed {
         tracing::warn!("there is no log in the file of {LOG_FILE}: {e}");
@@ -59,7 +60,7 @@ fn open(path: &Path) -> std::io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
 
-/// Milliseconds matter when the outage of a failover is looked into.
+/// Formats timestamps with milliseconds, which are needed to analyze failover times.
 struct Clock;
 
 impl tracing_subscriber::fmt::time::FormatTime for Clock {

@@ -1,7 +1,10 @@
-//! The daemon is one node of the cluster: it wires the machines to each other, to other nodes and to tools.
-//! Enters: the node's configuration, signals, requests of peers and tools, effects of all machines.
-//! Leaves: events for all machines; writes; answers.
-//! May touch: everything, through the rooms above; it has no rules of its own.
+//! The daemon runs one cluster node. It connects the state machines to each other, to peers and to
+//! clients.
+//!
+//! Inputs: the node configuration, signals, requests from peers and clients, effects of all state
+//! machines.
+//! Outputs: events for all state machines, CIB writes, responses.
+//! Side effects: any, through the other modules. It contains no decision logic.
 
 mod addresses;
 mod agent_env;

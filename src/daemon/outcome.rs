@@ -1,4 +1,4 @@
-//! How something ends that a person asked for: it is done, or there is an exit status, and a sentence that says why not.
+//! The result of an operator command: success, or an exit status and an error message.
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -8,15 +8,15 @@ use crate::raft::{self, Answer};
 use crate::rpc;
 use crate::terms::CrmExit;
 
-/// Why it was not done.
+/// Exit status and error message.
 pub(super) type Failure = (CrmExit, String);
 
-/// The daemon, or the way to it, is why.
+/// Converts an error from the daemon or the connection to it.
 pub(super) fn failure(e: rpc::Error) -> Failure {
     (e.exit(), e.to_string())
 }
 
-/// Whether the cluster did what was written, or why not.
+/// Returns an error if the cluster rejected the write.
 pub(super) fn accepted(answer: &Answer) -> Result<(), Failure> {
     let refused = answer
         .outcome
@@ -25,7 +25,7 @@ pub(super) fn accepted(answer: &Answer) -> Result<(), Failure> {
     refused.map_or(Ok(()), Err)
 }
 
-/// Why a write has no answer.
+/// Converts the error of a write that got no result.
 pub(super) fn unwritten(e: raft::Error) -> Failure {
     use raft::Error;
     let exit = match &e {
@@ -38,7 +38,7 @@ pub(super) fn unwritten(e: raft::Error) -> Failure {
     (exit, e.to_string())
 }
 
-/// Does what a command is for, and prints what came of it.
+/// Runs a command, prints its output or error, and returns the exit code.
 pub(super) fn finish(command: &str, act: impl FnOnce() -> Result<String, Failure>) -> ExitCode {
     let (exit, written) = match act() {
         Ok(text) if text.is_empty() => (CrmExit::OK, Ok(())),

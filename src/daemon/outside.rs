@@ -1,5 +1,5 @@
-//! Between the loop and those who speak for the cluster to the outside: the attribute manager, alerts,
-//! and a file that clients read.
+//! Connects the router to the attribute manager, the alert agents and the generated
+//! `corosync.conf`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::rpc::{NodeConfig, PeerCall, PeerRequest};
 use crate::terms::{ExecStatus, NodeId, NodeName, Verb};
 use crate::{executor, fencer};
 
-/// Who belongs to the cluster, in the attribute manager's words.
+/// Converts the member list into an event for the attribute manager.
 pub(super) fn members(members: &BTreeMap<NodeId, Member>) -> Event {
     let witness = |m: &&Member| !m.role.runs_resources();
     Event::Members {
@@ -25,10 +25,11 @@ pub(super) fn members(members: &BTreeMap<NodeId, Member>) -> Event {
     }
 }
 
-/// Writes down who belongs to the cluster.
+/// Callback that writes the member list to a file.
 pub(super) type Describe = Box<dyn Fn(&BTreeMap<NodeId, Member>) + Send + Sync>;
 
-/// Keeps `corosync.conf` in the node's directory. Nothing here needs it, so a full disk is only mentioned.
+/// Returns a callback that maintains `corosync.conf` in the node directory. Systole does not need
+/// the file, so write errors are only logged.
 pub(super) fn describe(data: &Path, config: &NodeConfig) -> Describe {
     let path = data.join(conf::NAME);
     let (cluster, uuid) = (
@@ -40,7 +41,8 @@ pub(super) fn describe(data: &Path, config: &NodeConfig) -> Describe {
         if std::fs::read_to_string(&path).is_ok_and(|old| old == text) {
             return;
         }
-        // Clients may read it at any moment. The daemon's loop does not wait for the disk: it is written anew at each start.
+        // Replace atomically, since clients may read it at any time. No fsync, which would block
+        // the daemon's loop; the file is rewritten at each start.
         let new = path.with_extension("new");
         let written = std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, &path));
         if let Err(error) = written {
@@ -53,7 +55,7 @@ pub(super) fn describe(data: &Path, config: &NodeConfig) -> Describe {
 }
 
 impl Router {
-    /// The attribute manager sees what this node sees.
+    /// Passes this node's view of the CIB to the attribute manager.
     pub(super) async fn show(&mut self, cib: Cib) {
         self.alert_members(&cib);
         self.attributes.send(Event::Cib(cib)).await;
@@ -81,7 +83,7 @@ impl Router {
                     self.alert(one.host, what);
                 }
             }
-            // The shell has answered the tool.
+            // The driver has already responded to the client.
             Effect::Answer(..) => {}
         }
     }
@@ -100,7 +102,8 @@ impl Router {
         });
     }
 
-    /// Alert agents run where resources may run. // rules/cluster §17.2
+    /// Queues an alert. Alert agents run only on nodes that can run resources.
+    /// // rules/cluster §17.2
     fn alert(&self, node: NodeName, what: What) {
         if self.runs_resources {
             let at = Moment::now();
@@ -108,8 +111,8 @@ impl Router {
         }
     }
 
-    /// Nodes that came or went since the last look. A daemon that has not had its first lease yet is still reading what
-    /// happened before it was there, and tells nothing of that.
+    /// Sends alerts for nodes that joined or left since the last call. Before its first lease a
+    /// daemon is still replaying old events, and sends none.
     fn alert_members(&mut self, cib: &Cib) {
         let states = NodeState::all(cib);
         let is_member = |s: &NodeState| s.in_ccm.unwrap_or(0) > 0;
@@ -131,7 +134,7 @@ impl Router {
         }
     }
 
-    /// What this node's executor did. // rules/cluster §17.2
+    /// Sends alerts for operation results. // rules/cluster §17.2
     pub(super) fn alert_results(&self, reports: &[executor::Report]) {
         for report in reports {
             let executor::Report::Result(e) = report else {
@@ -156,7 +159,7 @@ impl Router {
         }
     }
 
-    /// Any fencing, wherever it was asked for. // rules/cluster §17.2
+    /// Sends an alert for a fencing operation, whichever node requested it. // rules/cluster §17.2
     pub(super) fn alert_fencing(&self, record: &fencer::Record) {
         let done = record.state == fencer::State::Done;
         let by = record.delegate.as_deref().unwrap_or("<no-one>");

@@ -1,5 +1,6 @@
-//! What this node adds to a report about the whole cluster: its own `crm_report` collects it into a file that has no name
-//! any more when it is read. A tool fetches it in pieces, over whatever member it is connected to.
+//! This node's part of a cluster-wide report. A local `crm_report` writes it to a file, which is
+//! unlinked before it is read. A client fetches it in chunks through whichever member it is
+//! connected to.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,15 +16,15 @@ use uuid::Uuid;
 use crate::process::{self, How, Spec};
 use crate::rpc::{PartAnswer, PartAsk, PartWanted, Paths};
 
-/// Parts at one time. Each is a program that runs, and a file.
+/// Maximum number of concurrent parts. Each needs a process and a file.
 const MOST: usize = 2;
-/// How long it may take to collect one.
+/// Timeout for collecting a part.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// For how long one is kept for somebody who does not fetch it.
+/// How long an unfetched part is kept.
 const KEPT: Duration = Duration::from_secs(300);
-/// Bytes of a piece. A message of raft may have to wait until one is through.
+/// Chunk size in bytes. A Raft message may be queued behind one chunk.
 const PIECE: usize = 256 << 10;
-/// How the files begin, while they have a name.
+/// File name prefix of a part until it is unlinked.
 const NAME: &str = "report-";
 
 /// The parts that are being collected or fetched.
@@ -40,7 +41,7 @@ enum Part {
 }
 
 impl Parts {
-    /// None yet. What a daemon before this one was collecting when it died is removed.
+    /// Creates an empty set, and removes files left behind by a crashed daemon.
     pub(super) fn new(paths: Paths) -> Self {
         for entry in std::fs::read_dir(&paths.data)
             .into_iter()
@@ -48,7 +49,7 @@ impl Parts {
             .flatten()
         {
             if entry.file_name().to_string_lossy().starts_with(NAME) {
-                // At worst it stays, and is looked at again at the next start.
+                // If this fails, it is retried at the next start.
                 let _ = std::fs::remove_file(entry.path());
             }
         }
@@ -56,12 +57,12 @@ impl Parts {
         Self { paths, all }
     }
 
-    /// The directory of the node.
+    /// Returns the node directory.
     pub(super) fn data(&self) -> &Path {
         &self.paths.data
     }
 
-    /// What this node answers.
+    /// Handles a request to collect or read a part.
     pub(super) fn answer(&self, ask: PartAsk) -> PartAnswer {
         match ask {
             PartAsk::Collect(wanted) => self.collect(&wanted),
@@ -106,7 +107,7 @@ impl Parts {
         let spec = self.spec(&dest, words);
         let ended = process::run(spec, std::future::pending()).await;
         let opened = File::open(&dest).and_then(|file| Ok((file.metadata()?.len(), file)));
-        // Whoever fetches it has it open; nobody else needs to see it.
+        // The open handle is all that is needed to serve it.
         let _ = std::fs::remove_file(&dest);
         match (ended.how, opened) {
             (How::Exited(0), Ok((length, file))) => Ok((file, length)),
@@ -119,7 +120,7 @@ impl Parts {
     }
 
     fn spec(&self, dest: &Path, words: Vec<String>) -> Spec {
-        // Found also after its file was replaced by a newer one.
+        // This path works even after an upgrade has replaced the binary.
         let program = PathBuf::from("/proc/self/exe");
         let mut spec = words.into_iter().fold(Spec::new(program), Spec::arg);
         spec = spec.arg("--dest").arg(dest).timeout(PATIENCE);
@@ -153,7 +154,7 @@ impl Parts {
             Ok(PartAnswer::Piece { bytes, of }) if !bytes.is_empty() => {
                 PartAnswer::Piece { bytes, of }
             }
-            // The end of it, or what nobody can make better by asking again.
+            // End of file, or an error that a retry cannot fix.
             end => {
                 self.put(number, None);
                 end.unwrap_or_else(PartAnswer::Failed)

@@ -1,5 +1,5 @@
-//! What `init` and `join` look at before they write anything: a node that can't work is best found out while a person sits
-//! there, and not by a daemon that does not start.
+//! Preflight checks that `init` and `join` run before writing anything, so that the operator sees
+//! problems immediately instead of a daemon that fails to start.
 
 use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 
@@ -9,15 +9,16 @@ use crate::process::cannot_listen;
 use crate::rpc::{PORT, lease_address};
 use crate::terms::{CrmExit, NodeName};
 
-/// No machine has a clock that is right and earlier than this program: 2026-01-01.
+/// A clock earlier than this (2026-01-01) predates the binary and must be wrong.
 const BUILT_S: i64 = 1_767_225_600;
-/// Certificates, leases and logs bear more; people who compare two logs do not.
+/// Maximum clock skew in seconds. Certificates and leases tolerate more, but logs become hard to
+/// compare.
 const APART_S: i64 = 10;
 
-/// Refuses what can't work.
+/// Checks the node name, the clock and the addresses.
 ///
 /// # Errors
-/// Names all that is wrong, each with its cure.
+/// Lists all problems, each with its remedy.
 pub(super) fn check(
     name: &NodeName,
     addresses: &[SocketAddr],
@@ -66,27 +67,27 @@ fn clock(here_s: i64, cluster_s: Option<i64>) -> Option<String> {
     })
 }
 
-/// The address of this machine that leads to another one.
+/// Returns the local address that the kernel would use to reach `peer`.
 pub(super) fn towards(peer: SocketAddr) -> Option<SocketAddr> {
     let any: IpAddr = match peer {
         SocketAddr::V4(_) => std::net::Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => std::net::Ipv6Addr::UNSPECIFIED.into(),
     };
     let socket = UdpSocket::bind((any, 0)).ok()?;
-    // Nothing is sent: the kernel only looks up the way.
+    // Nothing is sent: the kernel only looks up the route.
     socket.connect(peer).ok()?;
     Some(SocketAddr::new(socket.local_addr().ok()?.ip(), PORT))
 }
 
-/// Those of a machine's addresses that are its own. A virtual one that it has just now is none: the kernel speaks to a
-/// neighbour of it by the address that was there first.
+/// Filters out virtual addresses that the machine currently holds. They are recognized by source
+/// address selection: the kernel reaches their neighbours from the primary address.
 fn own(all: &[IpAddr], speaks_by: impl Fn(IpAddr) -> Option<SocketAddr>) -> Vec<IpAddr> {
     let is_own = |ip: &IpAddr| {
         let neighbour = |bits: u8| match *ip {
             IpAddr::V4(ip) => IpAddr::from((u32::from(ip) ^ u32::from(bits)).to_be_bytes()),
             IpAddr::V6(ip) => IpAddr::from((u128::from(ip) ^ u128::from(bits)).to_be_bytes()),
         };
-        // One of them may be the network's own address, or its broadcast: nobody speaks to these.
+        // One neighbour may be the network or broadcast address, which cannot be connected to.
         let mut others = (1..4).map(neighbour).filter(|other| !all.contains(other));
         let by = others.find_map(&speaks_by);
         by.is_none_or(|by| by.ip() == *ip || !all.contains(&by.ip()))
@@ -94,10 +95,10 @@ fn own(all: &[IpAddr], speaks_by: impl Fn(IpAddr) -> Option<SocketAddr>) -> Vec<
     all.iter().copied().filter(is_own).collect()
 }
 
-/// The only address by which others can find this machine.
+/// Returns this machine's only usable address.
 ///
 /// # Errors
-/// Lists what there is, if that is not exactly one.
+/// Lists the candidates if there is not exactly one.
 pub(super) fn only() -> Result<SocketAddr, Failure> {
     let all = nix::ifaddrs::getifaddrs().into_iter().flatten();
     let mut found: Vec<IpAddr> = all
@@ -111,7 +112,7 @@ pub(super) fn only() -> Result<SocketAddr, Failure> {
             IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
         })
         .collect();
-    // A machine with both families is known by the first.
+    // Prefer IPv4 on a dual-stack machine.
     if found.iter().any(IpAddr::is_ipv4) {
         found.retain(IpAddr::is_ipv4);
     }
@@ -138,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_virtual_address_that_a_machine_has_just_now_is_not_its_own() {
+    fn ignores_virtual_addresses() {
         let [own_ip, virtual_ip, other_net] =
             ["192.0.2.11", "192.0.2.1", "198.51.100.11"].map(|ip| ip.parse().unwrap());
         let all = [own_ip, virtual_ip, other_net];
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn all_that_is_wrong_is_named_at_once() {
+    fn reports_all_problems_at_once() {
         let busy = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let taken = busy.local_addr().expect("it has one");
         let elsewhere: SocketAddr = "192.0.2.1:5405".parse().expect("an address");
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_starts_in_1970_is_no_clock() {
+    fn rejects_clock_set_to_1970() {
         let said = clock(3600, None).expect("wrong");
         assert!(
             said.contains("1970") && said.contains("timedatectl"),
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_to_a_peer_tells_the_address() {
+    fn route_to_a_peer_determines_the_local_address() {
         let peer = "127.0.0.1:5405".parse().expect("an address");
         assert_eq!(towards(peer), Some(peer));
     }

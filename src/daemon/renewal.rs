@@ -1,10 +1,10 @@
-//! When this node gets another certificate, and whom it believes: decided anew each time from what is on its disk and what the
-//! cluster has agreed on, so that a node that crashed between two steps goes on with the right one. Pure; the hands are in
-//! `certificates.rs`.
+//! Decides when this node renews its certificate and which CAs it trusts. Each decision is derived
+//! from the files on disk and the replicated state, so a node that crashed between two steps
+//! resumes correctly. Pure; the driver is `certificates.rs`.
 //!
-//! No step shuts anybody out. Certificates of a new authority are made only when every member has it on its disk; an old one
-//! is dropped only when every member has shown a certificate of the new one; and a node's older certificates are refused only
-//! when it says that it uses them no more.
+//! No step locks a node out. A new CA signs only once every member has stored it. An old CA is
+//! dropped only once every member has a certificate from the new one. A node's older certificates
+//! are rejected only after it has announced that it no longer uses them.
 
 use std::collections::BTreeSet;
 
@@ -12,33 +12,33 @@ use crate::raft::{AuthorityRecord, KeyChange, State};
 use crate::rpc::{Facts, Shown};
 use crate::terms::NodeId;
 
-/// What is on this node's disk.
+/// The keys and certificates on this node's disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Own {
-    /// What its certificate says.
+    /// The fields of its certificate.
     pub(super) facts: Facts,
-    /// Who signed it; none when that one is not trusted any more.
+    /// The CA that signed it; `None` if that CA is no longer trusted.
     pub(super) issuer: Option<String>,
-    /// Whom it believes.
+    /// The trusted CAs.
     pub(super) trusted: BTreeSet<String>,
-    /// Authorities whose key is here.
+    /// The CAs whose private keys this node holds.
     pub(super) keys: BTreeSet<String>,
 }
 
-/// What is to be done next.
+/// A renewal step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Believe these and no others.
+    /// Trust exactly these CAs.
     Trust(Vec<AuthorityRecord>),
-    /// Get a new certificate, signed by this authority.
+    /// Obtain a new certificate signed by this CA.
     Renew(String),
-    /// Say what is the case.
+    /// Record a change in the replicated state.
     Say(KeyChange),
-    /// Get the key of this authority from another member.
+    /// Fetch this CA's key from another member.
     Fetch(String),
 }
 
-/// All that is due, in this order. A step may fail; the ones after it do not depend on it.
+/// Returns the steps that are due, in order. A step may fail; later steps do not depend on it.
 pub(super) fn due(
     me: NodeId,
     own: &Own,
@@ -57,7 +57,7 @@ pub(super) fn due(
         .map(|it| it.fingerprint.clone())
         .collect();
     if !all.is_empty() && all != own.trusted {
-        // Everything else is decided on what is believed then.
+        // All other decisions depend on the updated trust set.
         return vec![Step::Trust(state.authorities.to_vec())];
     }
     let mut steps = Vec::new();
@@ -72,7 +72,7 @@ pub(super) fn due(
     let signing = state.signing().map(|it| &it.fingerprint);
     let signing = signing.or(own.issuer.as_ref()).cloned();
     let ends = ends(own.facts.until_s, now_s, days);
-    // Whoever has one of the newest has what all others will have.
+    // A certificate from the newest CA is never outdated: all nodes are moving to that CA.
     let outdated = own.issuer != signing && own.issuer.as_ref() != newest;
     match signing {
         Some(signing) if asked || ends || outdated => steps.push(Step::Renew(signing)),
@@ -101,12 +101,12 @@ pub(super) fn due(
     steps
 }
 
-/// A certificate is replaced when two thirds of the time are over for which one is made.
+/// Whether a certificate is due for renewal: two thirds of the configured lifetime have passed.
 fn ends(until_s: i64, now_s: i64, days: i64) -> bool {
     days > 0 && until_s - now_s < days.saturating_mul(86_400) / 3
 }
 
-/// The same for a remote node, with what it shows.
+/// Whether the certificate that a remote node presents is due for renewal.
 pub(super) fn remote_is_due(shown: &Shown, state: &State, now_s: i64, days: i64) -> bool {
     let newest = state.authorities.last().map(|it| &it.fingerprint);
     let signing = state.signing().map(|it| &it.fingerprint);
@@ -115,7 +115,7 @@ pub(super) fn remote_is_due(shown: &Shown, state: &State, now_s: i64, days: i64)
     outdated || ends(shown.until_s, now_s, days)
 }
 
-/// What the others are to know of this node's certificate, if they do not.
+/// Returns the change that announces this node's certificate, unless it is already recorded.
 pub(super) fn uses(me: NodeId, own: &Own, state: &State) -> Option<KeyChange> {
     let issuer = own.issuer.clone()?;
     let facts = &own.facts;

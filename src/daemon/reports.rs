@@ -1,6 +1,6 @@
-//! The return leg of the loop: what this node's executor reports becomes a write, in order, until it is
-//! written. What arrives while a write is under way goes into the next one, except what would hide a result of this
-//! one (`node::reports`).
+//! Writes the local executor's reports to the CIB in order, retrying until they are committed.
+//! Reports that arrive during a write are batched into the next one, unless one would overwrite
+//! another's result (`node::reports`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,18 +19,18 @@ use crate::terms::{NodeId, NodeName};
 use super::deliver::Teller;
 use super::supervisor::Supervisor;
 
-/// For whoever writes, too.
+/// Re-exported for other modules that write results.
 pub(super) use crate::node::reports::flatten;
 
-/// Writes reports through raft, one batch after the other.
+/// Writes reports through Raft, one batch at a time.
 pub(super) struct Writer {
     reports: mpsc::UnboundedSender<(Life, Vec<Report>)>,
-    /// Counts the times this node began to act alone: what waited then is of no use any more.
+    /// Incremented whenever this node becomes isolated, which invalidates queued reports.
     life: watch::Sender<u64>,
     rules: watch::Sender<Option<Arc<StopRules>>>,
 }
 
-/// Between two attempts at the same write.
+/// Delay between retries of a write.
 const AGAIN: Duration = Duration::from_millis(50);
 
 /// A healthy migration target answers within one tick of its daemon.
@@ -64,24 +64,25 @@ impl Writer {
         }
     }
 
-    /// Sets the rules from which new claims get their undertakings.
+    /// Sets the rules that determine the stop guarantees of new ownership claims.
     pub(super) fn set_rules(&self, rules: Arc<StopRules>) {
         self.rules.send_replace(Some(rules));
     }
 
-    /// Takes reports; the executor hears when its pending entries are on disk at a majority.
+    /// Queues reports. The executor is notified once a majority has persisted its pending entries.
     pub(super) fn write(&self, incarnation: Option<u64>, reports: Vec<Report>) {
         let life = (*self.life.borrow(), incarnation);
         let _ = self.reports.send((life, reports));
     }
 
-    /// Forgets what waits: this node acts alone, and comes back with its history told anew.
+    /// Discards queued reports. This node is isolated, and reports its full history when it
+    /// rejoins.
     pub(super) fn abandon(&self) {
         self.life.send_modify(|life| *life += 1);
     }
 }
 
-/// Who does it.
+/// The state of the writer task.
 struct Task {
     rules: watch::Receiver<Option<Arc<StopRules>>>,
     raft: Raft,
@@ -91,12 +92,12 @@ struct Task {
     teller: Teller,
 }
 
-/// How a write ended.
+/// The outcome of a write.
 pub(super) enum Written {
     Yes,
-    /// The CIB does not take it.
+    /// The CIB rejected it.
     Refused,
-    /// This node is alone or stops.
+    /// This node is isolated or shutting down.
     No,
 }
 
@@ -175,8 +176,9 @@ impl Task {
     }
 }
 
-/// A result is never given up while this node belongs to a majority: without it the cluster would not
-/// know what runs where. The same write is sent again, so that it takes effect once.
+/// Retries a write until it has an outcome. A result is never dropped while this node has quorum,
+/// or the cluster would not know what runs where. Retries resend the same write, so it is applied
+/// once.
 pub(super) async fn write_until_done(raft: &Raft, write: ClientWrite) -> Written {
     loop {
         match raft.write(write.clone()).await {

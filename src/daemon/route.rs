@@ -1,5 +1,5 @@
-//! The loop around this node's brain: one event at a time goes in (`node::Machine`), and what it wants is carried out, in its
-//! order, before the next one is looked at.
+//! The daemon's main loop. It feeds one event at a time to the node state machine (`node::Machine`)
+//! and performs the resulting effects in order before taking the next event.
 
 mod perform;
 
@@ -30,19 +30,19 @@ use crate::raft::{Change, Changes, Level, Raft, Want};
 use crate::rpc::Peers;
 use crate::terms::{NodeId, NodeName, Term};
 
-/// Everything that the loop holds on to.
+/// The state of the main loop.
 pub(super) struct Router {
     pub(super) me: NodeId,
     pub(super) name: NodeName,
     pub(super) runs_resources: bool,
-    /// What decides.
+    /// The node state machine.
     pub(super) node: node::Machine,
     pub(super) raft: Raft,
     pub(super) peers: Peers,
     pub(super) presence: presence::Handle,
-    /// The level of the cluster that presence knows.
+    /// The cluster level last sent to the failure detector.
     pub(super) level_told: u32,
-    /// By which list of voters presence counts.
+    /// The log position of the voter set last sent to the failure detector.
     pub(super) roll_told: presence::Roll,
     pub(super) coordinator: coordinator::Handle,
     pub(super) executor: executor::shell::Handle,
@@ -51,7 +51,7 @@ pub(super) struct Router {
     pub(super) alerts: alerts::shell::Handle,
     /// Connections to remote nodes.
     pub(super) links: Links,
-    /// Which nodes are members, as alerts were told; none before the first look.
+    /// Node membership as last reported to alert agents; `None` before the first check.
     pub(super) members_told: Option<BTreeMap<String, bool>>,
     pub(super) reports: reports::Writer,
     pub(super) teller: Teller,
@@ -59,25 +59,25 @@ pub(super) struct Router {
     pub(super) newest: Arc<AtomicU64>,
     pub(super) shared: Arc<Shared>,
     pub(super) feeder: Arc<std::sync::Mutex<Feeder>>,
-    /// Keeps the file in which clients look for the members.
+    /// Rewrites the file from which clients read the member list.
     pub(super) describe: outside::Describe,
-    /// Starts a guard where there is none any more, and when that was done last.
+    /// Starts a new guard. `new_guard_at` is when it was last called.
     pub(super) new_guard: Box<dyn Fn() + Send + Sync>,
     pub(super) new_guard_at: Mono,
     pub(super) guard_upgrade: GuardUpgrade,
-    /// For the presence thread, once the cluster level has the guard understand it.
+    /// Handed to the lease thread once the cluster level ensures that the guard supports renewals.
     pub(super) renewals: Option<Renewals>,
-    /// Where the guard publishes the end of the short lease.
+    /// The file in which the guard publishes the expiry of the short lease.
     pub(super) lease_file: Option<std::path::PathBuf>,
-    /// The fencing history as the state machine knows it.
+    /// The fencing history last sent to the state machine.
     pub(super) fencing_history: Arc<Vec<fencer::Record>>,
-    /// Counts the turns of the loop, for the supervisor.
+    /// Loop iteration counter, watched by the supervisor.
     pub(super) steps: Arc<AtomicU64>,
-    /// When it is next looked for voters that are gone for good.
+    /// When to check next for permanently lost voters.
     pub(super) spare_at: Mono,
     /// The watchdog of this node.
     pub(super) watchdog: Look,
-    /// What is counted of all this.
+    /// Metrics derived from the loop's events.
     pub(super) tally: Tally,
 }
 
@@ -89,10 +89,10 @@ pub(super) struct GuardUpgrade {
     is_done: bool,
 }
 
-/// So long must a node have been quiet before its guard is replaced.
+/// How long a node must have been idle before its guard is replaced.
 const GUARD_UPGRADE_MS: u64 = 2_000;
 
-/// Where effects come from.
+/// The channels on which the loop receives input.
 pub(super) struct Inbox {
     pub(super) changes: Changes,
     pub(super) presence: mpsc::UnboundedReceiver<presence::Effect>,
@@ -104,7 +104,7 @@ pub(super) struct Inbox {
     pub(super) wants: mpsc::UnboundedReceiver<Want>,
 }
 
-/// One thing that happened.
+/// One input to the loop.
 enum Input {
     Change(Result<Option<Arc<Change>>, u64>),
     Leadership,
@@ -118,11 +118,11 @@ enum Input {
     Tick,
 }
 
-/// How often the loop looks at the clock: the guard is fed, authority is reviewed.
+/// Tick interval. Each tick sends the lease to the guard and re-evaluates this node's authority.
 const TICK: Duration = Duration::from_millis(100);
 
 impl Router {
-    /// Routes events until a component ends, and says which.
+    /// Routes events until a component exits, and returns a message that names it.
     pub(super) async fn run(mut self, inbox: Inbox) -> String {
         let Err(component) = self.route(inbox).await;
         format!("{component} has ended unexpectedly")
@@ -150,7 +150,8 @@ impl Router {
                 _ = tick.tick() => Input::Tick,
             };
             self.steps.fetch_add(1, Ordering::Relaxed);
-            // As soon as it is known, and not only now and then: executor and fencer refuse older orders by it.
+            // Check on every event, not only on ticks: the executor and fencer need the term to
+            // reject stale commands.
             let term = Term(self.newest.load(Ordering::Acquire));
             if term > self.node.term_told() {
                 self.step(Event::TermSeen(term)).await;
@@ -178,7 +179,7 @@ impl Router {
                 Input::Fencer(out) => self.on_fencer(out).await,
                 Input::Attributes(effect) => self.on_attributes(effect).await,
                 Input::Ask(ask) => {
-                    // A write is answered after it is applied: what it changed must arrive first.
+                    // A write completes after it is applied, so deliver its CIB change first.
                     while let Some(Ok(Some(change))) = inbox.changes.next().now_or_never() {
                         self.on_change(&change).await;
                     }
@@ -190,7 +191,7 @@ impl Router {
         }
     }
 
-    /// One event for this node's brain, and what comes of it.
+    /// Steps the node state machine with one event and performs its effects.
     pub(super) async fn step(&mut self, event: Event) {
         let state = self.raft.local();
         let wall_s = wall_s();
@@ -245,7 +246,8 @@ impl Router {
         self.tally.leads(now.leader);
         let (voters, (term, index)) = self.raft.voters_and_place();
         self.step(Event::Leadership(now, voters)).await;
-        // After the list itself: a node that names a newer one than it counts by could go on with promises of former voters.
+        // Send this after the voter set. A node that advertised a newer set than it uses could keep
+        // running on grants from former voters.
         self.roll_told = presence::Roll { term, index };
         let told = presence::Event::Roll(self.roll_told);
         self.presence.tell(told).await;
@@ -295,10 +297,11 @@ impl Router {
             Out::PoweredOff(name) => self.step(Event::PoweredOff(name)).await,
             Out::Panic(why) => {
                 tracing::error!("this node is told to fence itself: {why}");
-                // This daemon would be started anew, and what runs here would go on.
+                // Exiting is not enough: the daemon would be restarted and its resources would keep
+                // running.
                 self.feeder.lock().expect("no panic while held").reset();
-                // A guard of an older release does not know that word. Unfed, it stops everything when the lease has run out, and ends
-                // this daemon with it.
+                // An older guard does not know the reset message. Without lease updates it stops
+                // all resources when the lease expires, and kills this daemon.
                 tokio::time::sleep(Duration::from_secs(20)).await;
                 std::process::exit(crate::terms::CrmExit::PANIC.0);
             }
@@ -358,7 +361,7 @@ impl Router {
     async fn tick(&mut self) {
         self.note_who_is_heard();
         self.tell_level().await;
-        // Raft moves from old voters to new ones without a change of leader.
+        // The voter set can change without a leader change.
         let (_, (term, index)) = self.raft.voters_and_place();
         if self.roll_told != (presence::Roll { term, index }) {
             self.leadership_changed().await;
@@ -385,14 +388,15 @@ impl Router {
         self.look_at_watchdog().await;
     }
 
-    /// Who leads hears everybody; the others hear who leads. When somebody falls silent, this is when the outage began of what it
-    /// ran.
+    /// Records when each peer was last heard from: the leader hears all nodes, followers only the
+    /// leader. If a node fails, this is when the outage of its resources began.
     fn note_who_is_heard(&self) {
         let (now, leadership) = (Mono::now(), *self.raft.leadership().borrow());
         let mut heard = self.shared.heard.lock().expect("no panic while held");
         if leadership.mine {
             for (id, state, ago_ms) in self.presence.view().peers {
-                // Of one that was never heard under this leader, another time is known better.
+                // For a peer that this leader has never heard from, the earlier timestamp is more
+                // accurate.
                 if !matches!(
                     state,
                     PeerState::Suspect { heard: false } | PeerState::Lost { heard: false }
@@ -405,7 +409,7 @@ impl Router {
         }
     }
 
-    /// What protects this node if nothing else does is part of what it pledges.
+    /// Polls the watchdog status, which is part of this node's lease-expiry policy.
     async fn look_at_watchdog(&mut self) {
         if self.watchdog.look(Mono::now(), &self.feeder) {
             *self.shared.watchdog.lock().expect("no panic while held") = self.watchdog.state();
@@ -418,7 +422,7 @@ impl Router {
     }
 }
 
-/// Members by name, for messages.
+/// Returns a member's name, for messages.
 pub(super) fn name_of(members: &BTreeMap<NodeId, crate::raft::Member>, id: NodeId) -> String {
     members
         .get(&id)

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 
 use crate::rpc::Paths;
 
-/// Names a directory on a tmpfs for a node that is not in the usual places.
+/// Environment variable that names a tmpfs directory, for a node with non-default paths.
 const RUNTIME_DIR: &str = "SYSTOLE_RUNTIME_DIR";
 
-/// A private subdirectory; none where the node has no runtime directory.
+/// Creates a private subdirectory. Returns `None` if the node has no runtime directory.
 fn subdirectory(paths: &Paths, name: &str) -> Option<PathBuf> {
     let usual = Paths::new(None);
     let named = std::env::var_os(RUNTIME_DIR).filter(|dir| !dir.is_empty());
@@ -37,7 +37,8 @@ pub(super) fn alert_register(paths: &Paths) -> PathBuf {
     subdirectory(paths, "alerts").unwrap_or_else(|| paths.data.join("run/alerts"))
 }
 
-/// Where the guard keeps its journal. On a disk it keeps none: it must never wait for one.
+/// Returns the directory of the guard's journal. There is no fallback on disk: the guard must never
+/// block on one.
 pub(super) fn guard_dir(paths: &Paths) -> Option<PathBuf> {
     subdirectory(paths, "guard")
 }

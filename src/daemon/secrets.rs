@@ -1,5 +1,6 @@
-//! Secrets of resources reach all members over the cluster's own connections. Each member looks now and then whether it has
-//! what the configuration speaks of, and gets from the others what it missed while it was away.
+//! Replicates resource secrets to all members over the cluster's own connections. Each member
+//! periodically checks that it has the secrets that the configuration references, and fetches those
+//! it missed while offline.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,20 +17,21 @@ use crate::rpc::{
 };
 use crate::terms::NodeId;
 
-/// Who is there has answered within this time.
+/// Timeout for a request to a member.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Between two looks at the configuration.
+/// Interval between configuration checks.
 const PAUSE: Duration = Duration::from_secs(1);
-/// So many pauses are between two questions to others.
+/// Number of checks between two syncs with peers.
 const PAUSES: u32 = 10;
-/// While something is missing there is only one, so often: it may be needed soon.
+/// While a secret is missing, sync on every check up to this many times, since it may be needed
+/// soon.
 const HURRIED: u32 = 30;
 
-/// What a member answers another one, or itself.
+/// Handles a secrets request from another member or from this one.
 pub(super) async fn answer(folder: PathBuf, ask: SecretAsk) -> PeerAnswer {
-    // A file is safe when the disk says so, which takes its time.
+    // Writes block on fsync.
     let done = tokio::task::spawn_blocking(move || {
-        // A secret is several files, and several members may bring one at once.
+        // A secret consists of several files, and several members may send it concurrently.
         let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         kept(&folder, ask)
     });
@@ -44,7 +46,7 @@ static TURN: Mutex<()> = Mutex::new(());
 
 fn kept(folder: &Path, ask: SecretAsk) -> std::io::Result<Vec<Secret>> {
     match ask {
-        // Two changes that follow each other closely may come in the other order.
+        // Two updates in quick succession may arrive out of order.
         SecretAsk::Keep(secret) if is_late(folder, &secret) => Ok(Vec::new()),
         SecretAsk::Keep(secret) => secret.write(folder).map(|()| Vec::new()),
         SecretAsk::Forget { rsc, param } => {
@@ -54,12 +56,13 @@ fn kept(folder: &Path, ask: SecretAsk) -> std::io::Result<Vec<Secret>> {
     }
 }
 
-/// Whether what members know of guests is newer here.
+/// Whether this is web authentication data of which this node has a newer version.
 fn is_late(folder: &Path, secret: &Secret) -> bool {
     secret.rsc == OWNER && secrets::since_ms(folder, &secret.rsc, &secret.param) > secret.since_ms
 }
 
-/// What a tool wants to be kept is the newest from now on, also where the last one was set by a clock that is ahead.
+/// Timestamps a client's secret as the newest version, even if the previous one was set by a clock
+/// that runs ahead.
 pub(super) fn dated(ask: SecretAsk, folder: &Path) -> SecretAsk {
     match ask {
         SecretAsk::Keep(secret) => {
@@ -72,7 +75,8 @@ pub(super) fn dated(ask: SecretAsk, folder: &Path) -> SecretAsk {
     }
 }
 
-/// Of these secrets those that are newer here. One that somebody put here by hand takes no other's place.
+/// Returns those of the listed secrets that are newer on this node. A manually created secret never
+/// replaces another.
 fn newer(folder: &Path, known: &[KnownSecret]) -> Vec<Secret> {
     let here = |it: &KnownSecret| {
         let secret = Secret::read(folder, &it.rsc, &it.param)?;
@@ -86,7 +90,7 @@ fn newer(folder: &Path, known: &[KnownSecret]) -> Vec<Secret> {
 }
 
 impl Service {
-    /// Has all members that run resources do it, and tells what came of it.
+    /// Sends the request to all members that run resources and returns their results.
     pub(super) async fn on_all(&self, ask: SecretAsk) -> Vec<SecretTold> {
         let members = self.raft.local().members.clone();
         let runs = members.values().filter(|it| it.role.runs_resources());
@@ -131,10 +135,11 @@ pub(super) async fn ask_member(
     }
 }
 
-/// Looks again and again: at once when the configuration is another one, as it is for who comes back.
+/// Runs the sync loop. It syncs immediately when the configuration changes, as it does for a node
+/// that rejoins.
 pub(super) async fn keep(raft: Raft, peers: Peers, me: NodeId, folder: PathBuf) {
     let (mut seen, mut speaks_of) = (None, Vec::new());
-    // Looks since the last change, and how many of them found that something is missing.
+    // Checks since the last change, and consecutive syncs that left a secret missing.
     let (mut pauses, mut in_vain) = (0, 0);
     loop {
         let state = raft.local();
@@ -162,7 +167,7 @@ pub(super) async fn keep(raft: Raft, peers: Peers, me: NodeId, folder: PathBuf) 
     }
 }
 
-/// Resources and parameters whose values are kept as secrets.
+/// Returns the resource and parameter names of all secrets that the configuration references.
 fn wanted(cib: &Cib) -> Vec<(String, String)> {
     let resources = cib.section("resources").into_iter();
     let primitives = resources
@@ -177,7 +182,7 @@ fn wanted(cib: &Cib) -> Vec<(String, String)> {
     secrets.collect()
 }
 
-/// Gets what others have and this node has not; whether something is still missing.
+/// Fetches missing and newer secrets from peers. Returns whether any is still missing.
 pub(super) async fn look(
     peers: &Peers,
     others: &[NodeId],
@@ -205,7 +210,7 @@ pub(super) async fn look(
         .collect();
     let mut newest: BTreeMap<(String, String), Secret> = BTreeMap::new();
     for answer in asked {
-        // Who is away, or of an earlier release, has nothing to say.
+        // Skip peers that are offline or run an earlier release.
         let Ok(Ok(answer)) = answer.await else {
             continue;
         };
@@ -219,7 +224,7 @@ pub(super) async fn look(
             }
         }
     }
-    // Nobody waits for what members know of guests: there may be nothing to know.
+    // Web authentication data never counts as missing: it may not exist.
     let lacks = |it: &&KnownSecret| it.since_ms.is_none() && it.rsc != OWNER;
     let mut missing = known.iter().filter(lacks).count();
     for (key, secret) in newest {
@@ -246,7 +251,7 @@ mod tests {
     use crate::xml::Limits;
 
     #[test]
-    fn a_node_gets_what_it_lacks_and_what_was_set_later() {
+    fn node_receives_missing_and_newer_secrets() {
         let folder = tempfile::tempdir().expect("a folder");
         let secret = |param: &str, since_ms| Secret {
             rsc: "db".into(),
@@ -271,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_configuration_speaks_of_is_wanted() {
+    fn finds_secrets_referenced_by_the_configuration() {
         let text = "<cib validate-with='pacemaker-4.0'><configuration><crm_config/><nodes/><resources><group id='g'>\
             <primitive id='db' class='ocf' provider='systole' type='Dummy'><instance_attributes id='a'>\
             <nvpair id='a1' name='pw' value='lrm://'/><nvpair id='a2' name='user' value='me'/></instance_attributes></primitive>\

@@ -1,5 +1,5 @@
-//! What the daemon answers: to other daemons, and to tools. Who may ask what has been decided before
-//! (`rpc::authorise`); here requests become commands of the machines.
+//! Handles requests from peers and clients by turning them into commands for the state machines.
+//! Authorization has already been checked (`rpc::authorise`).
 
 mod calls;
 mod cleanup;
@@ -34,7 +34,7 @@ use crate::rpc::{
 use crate::terms::{CrmExit, NodeId, NodeName, Term};
 use crate::{attributes, coordinator, executor, fencer, presence, rpc};
 
-/// Changes that wait for a slow subscriber.
+/// Maximum number of changes queued for a slow subscriber.
 const SUBSCRIBED: usize = 256;
 
 /// The handles that requests need.
@@ -76,7 +76,7 @@ impl PeerService for Service {
                 remote,
             } => {
                 let mut me = self.presence.view();
-                // The loop has to have heard of the lease, too: until then it stops what runs here.
+                // The main loop must also have seen the lease; until then it stops local resources.
                 me.held &= self.shared.held.load(Ordering::Acquire);
                 if let Err(why) = deliver::taken(&me, life) {
                     return PeerAnswer::Refused(why.into());
@@ -159,7 +159,7 @@ impl AdminService for Service {
         let (sender, receiver) = mpsc::channel(SUBSCRIBED);
         let mut changes = self.raft.subscribe();
         let admin_group = self.common.config.admin_group.clone();
-        // A change may be one of rights, and take them from who listens.
+        // A change to the ACLs may revoke the subscriber's permission.
         let grant = move |cib: &Cib| {
             rpc::authorise(&caller, &admin_group, &AdminRequest::Subscribe, cib).ok()
         };
@@ -173,7 +173,8 @@ impl AdminService for Service {
                         ChangeNotice {
                             index: change.index,
                             version: change.after.version().to_string(),
-                            // A patch may show what the tool may not read: it reads the CIB again.
+                            // A patch could reveal data that the client may not read, so it rereads
+                            // the CIB instead.
                             patch: match (&change.patch, grant) {
                                 (Some(patch), Grant::All) => {
                                     Some(crate::xml::write::compact(&patch.to_element()))
@@ -226,7 +227,7 @@ impl Service {
     ) -> Result<AdminAnswer, Failure> {
         if self.is_alone() || self.is_undecided() {
             match &request {
-                // The cluster's answer is out of reach: this node's own view is what there is.
+                // The cluster is unreachable, so serve queries from the local view.
                 AdminRequest::Query { command, .. } => return self.query(&caller, command),
                 AdminRequest::Write { .. }
                 | AdminRequest::Try { .. }
@@ -351,7 +352,7 @@ impl Service {
             (
                 None,
                 AdminRequest::Subscribe
-                // These have an answer above.
+                // These are handled above.
                 | AdminRequest::Query { .. }
                 | AdminRequest::Write { .. }
                 | AdminRequest::Try { .. }
@@ -382,7 +383,7 @@ impl Service {
         }
     }
 
-    /// Of two nodes without a witness, this one can neither lead nor follow before somebody does something.
+    /// Whether this node is in two-node mode and can neither lead nor follow without intervention.
     fn is_undecided(&self) -> bool {
         use crate::raft::TwoNodePhase::{Superseded, Waiting};
         let led = self.raft.leadership().borrow().leader.is_some();
@@ -444,7 +445,7 @@ impl Service {
             })
     }
 
-    /// Whom a tool wants to have fenced: a member, or a remote node that was connected before.
+    /// Resolves a fencing target: a member, or a remote node that has been connected before.
     fn target(&self, name: &str) -> Result<NodeName, Failure> {
         let remotes = super::remote::hosted(&self.view());
         let remote = remotes.into_iter().find(|(node, _)| node.as_str() == name);
@@ -458,7 +459,8 @@ impl Service {
         NodeName::from(super::route::name_of(&self.raft.local().members, id))
     }
 
-    /// The remote node of this name, if there is one; nobody can vouch for the death of one that is connected.
+    /// Returns the remote node with this name, if any. Fails if it is connected, since its fencing
+    /// cannot be confirmed manually then.
     fn lost_remote(&self, name: &str) -> Result<Option<NodeName>, Failure> {
         let cib = self.view();
         let remotes = super::remote::hosted(&cib);
@@ -482,7 +484,8 @@ impl Service {
         }
     }
 
-    /// Nobody can vouch for the death of a node that is there: what it runs would be started a second time.
+    /// Rejects a manual fencing confirmation for a node that is up: its resources would be started
+    /// a second time.
     async fn may_vouch(&self, node: &str, id: NodeId) -> Result<(), Failure> {
         let cib = self.view();
         let states = NodeState::all(&cib);
@@ -501,7 +504,7 @@ impl Service {
         Ok(())
     }
 
-    /// Has a node fenced and waits for the end. The fencer tells the router, which answers here.
+    /// Fences a node and waits for the result, which the fencer delivers through the router.
     async fn fence(&self, mut request: fencer::Request) -> Result<(), fencer::Failure> {
         request.tag = format!("admin-{}", uuid::Uuid::new_v4());
         let (answer, answered) = tokio::sync::oneshot::channel();

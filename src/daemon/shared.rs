@@ -1,5 +1,5 @@
-//! What the loop of the daemon (`route.rs`) and everything beside it have in common: what the loop can be told, and what can be
-//! read without asking it.
+//! The interface of the main loop (`route.rs`) to the rest of the daemon: the messages it accepts,
+//! and the state that can be read directly.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -15,37 +15,38 @@ use crate::coordinator;
 use crate::fencer;
 use crate::terms::Term;
 
-/// What the rest of the daemon may tell the loop.
+/// A message to the main loop.
 #[derive(Debug)]
 pub(super) enum Ask {
-    /// Everything older than this term is applied here.
+    /// All entries from before this term have been applied on this node.
     CaughtUp(Term),
-    /// A write of the coordinator ended.
+    /// A coordinator write completed.
     Written(coordinator::WriteId, Result<(), String>),
-    /// This node was told to leave by its coordinator: nothing runs here any more.
+    /// The coordinator allows this node to shut down: all its resources have stopped.
     MayLeave,
-    /// A remote node reports.
+    /// Reports from a remote node.
     Remote(remote::Told),
-    /// This node leaves although the cluster does not answer: it stops what it runs by itself.
+    /// The cluster does not respond to the shutdown request, so this node stops its resources
+    /// itself.
     LeaveAlone,
 }
 
-/// What services read without asking the loop.
+/// State that request handlers read without going through the main loop.
 #[derive(Default)]
 pub(super) struct Shared {
-    /// This node's lease is held: orders are taken.
+    /// Whether this node holds its lease and accepts commands.
     pub(super) held: AtomicBool,
-    /// The document of a node that is alone.
+    /// The local CIB of an isolated node.
     pub(super) overlay: std::sync::Mutex<Option<Cib>>,
-    /// What orders to other nodes are bound to.
+    /// The incarnations to which commands for other nodes are bound.
     pub(super) lives: deliver::Lives,
-    /// When this node last heard of others, as far as it would.
+    /// When this node last heard from each peer that it expects to hear from.
     pub(super) heard: std::sync::Mutex<Heard>,
     /// The watchdog of this node, if it has one.
     pub(super) watchdog: std::sync::Mutex<Option<guard::Dog>>,
-    /// The daemon may end.
+    /// Whether the daemon may exit.
     pub(super) leave: watch::Sender<bool>,
-    /// Tools that wait for the end of a fencing, by the tag of their request.
+    /// Clients waiting for a fencing result, by request tag.
     pub(super) waiting:
         std::sync::Mutex<BTreeMap<String, oneshot::Sender<Result<(), fencer::Failure>>>>,
 }

@@ -1,4 +1,4 @@
-//! The leader looks for voters that are gone for good, and lets learners vote in their place.
+//! The leader detects permanently lost voters and promotes learners to replace them.
 
 use std::collections::BTreeSet;
 
@@ -12,14 +12,14 @@ use crate::raft::{ClusterChange, Seen, spare};
 use crate::terms::{NodeId, span};
 use crate::xml::Element;
 
-/// Between two looks, in milliseconds. A change of roles is over by then.
+/// Check interval, in milliseconds. A role change completes within it.
 const LOOK_MS: u64 = 5_000;
-/// The option, and the node attribute that says what fails together.
+/// The cluster option for the delay, and the node attribute that names a failure domain.
 const OPTION: &str = "voter-replace-after";
 const DOMAIN: &str = "fault-domain";
 
 impl Router {
-    /// Changes one role, if one should be changed.
+    /// Changes at most one member's role, if a voter needs replacing.
     pub(super) fn look_for_spare(&mut self, now: Mono) {
         if now < self.spare_at || !matches!(self.node.authority(), Authority::Leader(_)) {
             return;
@@ -34,7 +34,7 @@ impl Router {
             .filter(|m| m.role.votes())
             .map(|m| m.id)
             .collect();
-        // One thing at a time: who is to vote has to vote first.
+        // One change at a time: wait until the voter set matches the configured roles.
         if patience_ms == 0 || self.raft.voters() != [wanted] {
             return;
         }
@@ -59,7 +59,7 @@ impl Router {
         });
         let seen: Vec<Seen> = seen.collect();
         if seen.len() < state.members.len() {
-            return; // Not everybody is judged yet.
+            return; // The failure detector has no state for some members yet.
         }
         let Some((id, role)) = spare(&seen, patience_ms) else {
             return;
@@ -75,7 +75,7 @@ impl Router {
     }
 }
 
-/// The node's attribute of this name.
+/// Returns the node's `fault-domain` attribute.
 fn domain(cib: &Cib, id: NodeId) -> Option<String> {
     let id = id.to_string();
     cib.section("nodes")?

@@ -1,4 +1,5 @@
-//! A node starts: from a data directory to running machines, and back.
+//! Node startup and shutdown: loads the data directory, starts all components, and stops them
+//! again.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
@@ -42,26 +43,26 @@ use crate::rpc::{self, Doorkeeper, NodeConfig, Paths, Peers, Profile};
 use crate::terms::CrmExit;
 use crate::{fencer, presence};
 
-/// How a daemon is started.
+/// Daemon startup options.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// Directory of the node; the usual places if none.
+    /// Node directory; the default paths if `None`.
     pub dir: Option<PathBuf>,
-    /// Timing profile; the configuration's if not given.
+    /// Timing profile; the configured one if `None`.
     pub profile: Option<String>,
-    /// End together with the process that started this one (laboratories).
+    /// Exit when the parent process exits (for test clusters).
     pub die_with_parent: bool,
 }
 
-/// Runs one node until it is told to leave.
+/// Runs one node until it is shut down.
 pub fn run(options: &Options) -> ExitCode {
     ExitCode::from(serve(options.die_with_parent, node(options)))
 }
 
-/// Who ends with an error so soon has not started.
+/// An error within this time counts as a startup failure.
 const SOON_MS: u64 = 3_000;
 
-/// Runs a daemon to its end, and returns the status with which its process ends.
+/// Runs a daemon to completion and returns its exit status.
 pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result<()>>) -> u8 {
     super::log::init();
     let began = Mono::now();
@@ -71,7 +72,7 @@ pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .max_blocking_threads(8)
-        // The policy follows long chains of colocations by recursion. Only touched pages count.
+        // The policy engine recurses along long colocation chains. Only touched pages use memory.
         .thread_stack_size(16 << 20)
         .enable_all()
         .build();
@@ -88,7 +89,8 @@ pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result
         Ok(()) => 0,
         Err(e) => {
             tracing::error!("{e:#}");
-            // A daemon that died is started again at once, for what it runs counts on it. One that can't start tries less often.
+            // A crashed daemon is restarted immediately, because its resources depend on it.
+            // Startup failures are throttled.
             if Mono::now().since(began) < SOON_MS && std::env::var_os("INVOCATION_ID").is_some() {
                 std::thread::sleep(Duration::from_secs(1));
             }
@@ -97,7 +99,8 @@ pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result
     }
 }
 
-/// People send SIGHUP to have a program read its configuration again, and terminals when they close.
+/// Logs and ignores SIGHUP, which operators send to reload a configuration and terminals send when
+/// they close.
 async fn outlive_hangups() {
     let Ok(mut hangups) = signal(SignalKind::hangup()) else {
         return;
@@ -109,7 +112,7 @@ async fn outlive_hangups() {
     }
 }
 
-/// This process ends together with the one that started it.
+/// Makes the kernel kill this process when its parent exits.
 pub(super) fn die_with_parent() {
     let kill = Some(rustix::process::Signal::KILL);
     if let Err(e) = rustix::process::set_parent_process_death_signal(kill) {
@@ -178,7 +181,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     let kept = Mutex::new(Kept::default());
     let planner = move |cib: &crate::cib::Cib, before: i64| {
         let mut kept = kept.lock().unwrap_or_else(|poisoned| {
-            // A decision that panicked may have left half of something.
+            // A run that panicked may have left the cache inconsistent.
             kept.clear_poison();
             let mut kept = poisoned.into_inner();
             *kept = Kept::default();
@@ -365,7 +368,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     if let Some(file) = std::env::var_os(crate::clock::LAB_CLOCK) {
         tokio::spawn(super::housekeeping::follow_clock(file.into()));
     }
-    // Without systemd there is nobody to notify.
+    // Without systemd there is nothing to notify.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
     tracing::info!("{name} (node {me}) is up");
 
@@ -419,7 +422,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A certificate that has ended is replaced before anybody is shown it, where this node can do that.
+/// Loads the keyring. An expired certificate is renewed first, if this node can sign it itself.
 fn keyring(paths: &Paths, config: &NodeConfig) -> anyhow::Result<rpc::Keyring> {
     let until_s = rpc::good_until(&crate::cib::Cib::default(), wall_s());
     if let Err(e) = rpc::renew_if_ended(paths, config, wall_s(), until_s) {
@@ -428,7 +431,7 @@ fn keyring(paths: &Paths, config: &NodeConfig) -> anyhow::Result<rpc::Keyring> {
     Ok(rpc::Keyring::load(paths, config.cluster, config.node)?)
 }
 
-/// What presence needs of the keyring, which it does not know.
+/// Adapts the keyring for the lease module, which does not depend on it.
 fn lease_tls(keys: &rpc::Keyring, cluster: uuid::Uuid) -> presence::Tls {
     let (server, client, peer_of) = (keys.clone(), keys.clone(), keys.clone());
     let (revision, round) = (keys.clone(), keys.clone());
@@ -442,7 +445,7 @@ fn lease_tls(keys: &rpc::Keyring, cluster: uuid::Uuid) -> presence::Tls {
     }
 }
 
-/// All durations of a node.
+/// All timing parameters of a node.
 struct Timing {
     presence: presence::Timing,
     raft: raft::Timing,
@@ -474,12 +477,14 @@ fn timing(config: &NodeConfig, profile: Option<&str>) -> anyhow::Result<Timing> 
     })
 }
 
-/// What others need in the data directory: agents that act as another user, and pcs.
+/// Entries of the data directory that stay accessible to other users: agents that switch user, and
+/// pcs.
 const OPEN: &[&str] = &["agents", "tools", "run", "corosync.conf"];
 
-/// Others may pass through the data directory to what agents need, and see nothing of the rest.
+/// Sets permissions so that other users can traverse the data directory to reach what agents need,
+/// but read nothing else.
 fn close_to_others(data: &Path) -> std::io::Result<()> {
-    // Where nothing changes nothing is written: the disk may hang, and what ran here waits for this daemon.
+    // Avoid needless writes: the disk may hang, and running resources are waiting for this daemon.
     let set = |path: &Path, mode| {
         let done =
             std::fs::metadata(path).and_then(|there| match there.permissions().mode() & 0o777 {
@@ -487,7 +492,7 @@ fn close_to_others(data: &Path) -> std::io::Result<()> {
                 _ => std::fs::set_permissions(path, Permissions::from_mode(mode)),
             });
         match done {
-            // The guard, which is at work, has replaced a file of its own.
+            // The running guard has replaced one of its files.
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(()),
             done => done,
         }
@@ -507,7 +512,7 @@ fn close_to_others(data: &Path) -> std::io::Result<()> {
     set(data, 0o711)
 }
 
-/// Directories, agents, and the links by which agents find our tools.
+/// Sets up the directories, the built-in agents, and the tool symlinks for agents.
 pub(super) fn prepare(paths: &Paths, program: &Path) -> anyhow::Result<()> {
     let closed = close_to_others(&paths.data);
     closed.with_context(|| format!("failed to set who may read {}", paths.data.display()))?;
@@ -548,18 +553,19 @@ fn executor_config(
     }
 }
 
-/// The greatest call id that the CIB has of this node.
+/// Returns this node's highest call ID in the CIB.
 fn last_call(raft: &Raft, config: &NodeConfig) -> i64 {
     let state = raft.local();
     let entries = crate::cib::status::history::of_node(&state.cib, &config.node.to_string());
     entries.iter().map(|entry| entry.call_id).max().unwrap_or(0)
 }
 
-/// Larger clusters, in resources times nodes, have no reasons in the log: looking for them would take what failover needs.
+/// Size limit (resources times nodes) for logging explanations. In larger clusters, computing them
+/// would slow down failover.
 const EXPLAINED: usize = 100_000;
 
-/// What the coordinator asks: the policy on this CIB, now, with what the decision before left. The input of what leads to a
-/// transition is stored, to be explained later.
+/// Runs the policy engine for the coordinator on this CIB, at the current time, with the previous
+/// run's cache. Inputs that lead to a transition are saved for later explanation.
 fn plan(cib: &crate::cib::Cib, before: i64, kept: &mut Kept, keeper: &Keeper) -> Graph {
     let now_s = wall_s();
     let input = policy::Input {
@@ -600,7 +606,7 @@ fn plan(cib: &crate::cib::Cib, before: i64, kept: &mut Kept, keeper: &Keeper) ->
     if wrong.is_empty() {
         return outcome.graph;
     }
-    // The policy broke a rule that every graph obeys: nothing of it is done.
+    // The graph violates an invariant, so none of it is executed.
     for violation in wrong {
         tracing::error!(
             "the policy's graph is wrong, so nothing is done: {violation}; its input is kept, see `crm history`"

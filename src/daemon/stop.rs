@@ -1,8 +1,9 @@
-//! How a node leaves: it asks for leave, the cluster moves away what it runs, then it goes. A node that
-//! the cluster does not answer, or does not reach any more, stops what it runs by itself.
+//! Graceful shutdown: the node requests it, the cluster moves its resources away, and then it
+//! exits. If the cluster does not respond or can no longer reach the node, the node stops its
+//! resources itself.
 //!
-//! It always ends: when the cluster lets it go, when nothing runs here any more, or when its time is over. What it waits for is
-//! in the log, and told to who asks.
+//! Shutdown always terminates: when the cluster allows it, when nothing runs here any more, or on
+//! timeout. What the node is waiting for is logged and reported in its status.
 
 mod tool;
 
@@ -28,25 +29,27 @@ use crate::raft::Raft;
 use crate::terms::{NodeId, NodeName};
 use crate::xml::Element;
 
-/// How long the cluster may take to take note of the wish to leave.
+/// Timeout for recording the shutdown request in the CIB.
 const NOTE: Duration = Duration::from_secs(5);
 
-/// How often it is looked whether this node may go.
+/// Interval between checks of whether this node may exit.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// So long may a node that leaves be without a lease before it helps itself: one lease ends and the next begins.
+/// How long a node may be without a lease during shutdown before it stops its resources itself.
+/// This tolerates a gap between leases.
 const UNREACHED_MS: u64 = 5_000;
 
-/// So long must nothing have been done here before nothing more is waited for.
+/// How long a node with no active resources must be idle before it exits.
 const QUIET_MS: u64 = 10_000;
 
-/// The same while something is still active that should be stopped: it is tried again now and then.
+/// The idle time required while a resource that should stop is still active; its stop is retried
+/// periodically.
 const STUCK_MS: u64 = 60_000;
 
-/// Between two lines of the log that say the same.
+/// Interval between identical log lines.
 const AGAIN_MS: u64 = 30_000;
 
-/// Lets anything in the daemon ask for its end.
+/// Handle through which any component can request a shutdown.
 #[derive(Debug, Clone)]
 pub(super) struct Stopper {
     asked: watch::Sender<bool>,
@@ -61,18 +64,18 @@ impl Stopper {
         }
     }
 
-    /// Asks.
+    /// Requests a shutdown.
     pub(super) fn stop(&self) {
         self.asked.send_replace(true);
     }
 
-    /// Completes when somebody asked.
+    /// Completes when a shutdown has been requested.
     pub(super) async fn wanted(&self) {
         let mut asked = self.asked.subscribe();
         let _ = asked.wait_for(|asked| *asked).await;
     }
 
-    /// What a node that leaves waits for.
+    /// Returns what the shutdown is waiting for.
     pub(super) fn waits_for(&self) -> Option<String> {
         self.waits_for.lock().expect("no panic while held").clone()
     }
@@ -82,50 +85,50 @@ impl Stopper {
     }
 }
 
-/// How a node has left.
+/// The outcome of a shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
-    /// Nothing that should be stopped runs here any more.
+    /// All resources that should stop have stopped.
     InOrder,
-    /// Something may: the guard has to see to it.
+    /// Resources may still be running; the guard must stop them.
     InHaste,
 }
 
-/// What is looked at while a node leaves.
+/// A snapshot of the node's state during shutdown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Seen {
-    /// The cluster lets it go, or it has stopped everything by itself.
+    /// Whether the cluster allows the exit, or the node has stopped everything itself.
     may_go: bool,
-    /// It has a run lease: the cluster reaches it.
+    /// Whether the node holds a run lease, which means that the cluster can reach it.
     held: bool,
     /// Resources that are active here and should be stopped.
     active: Vec<String>,
-    /// Operations that run now.
+    /// Operations in progress.
     running: Vec<String>,
-    /// Something runs or waits for its turn.
+    /// Whether an operation is running or queued.
     busy: bool,
 }
 
-/// What follows from a look.
+/// The next step of the shutdown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Next {
-    /// Look again.
+    /// Check again.
     Wait,
-    /// The cluster is no help: stop what runs here.
+    /// The cluster is unreachable: stop resources locally.
     HelpYourself,
-    /// Go.
+    /// Exit.
     Go(End),
 }
 
-/// A node on its way out.
+/// The state of a shutdown in progress.
 #[derive(Debug)]
 struct Leaving {
     until: Mono,
-    /// It stops what it runs by itself.
+    /// Whether the node stops its resources itself.
     alone: bool,
     /// Since when it has had no lease.
     unreached: Option<Mono>,
-    /// Since when the same has been active here, and nothing was done.
+    /// Since when the node has been idle with this same set of active resources.
     quiet: Option<(Mono, Vec<String>)>,
 }
 
@@ -175,7 +178,7 @@ impl Leaving {
             .quiet
             .as_ref()
             .map_or(0, |(since, _)| now.since(*since));
-        // What is active while the cluster reaches this node is the cluster's to stop, in its order.
+        // While the cluster can reach this node, it stops the active resources in dependency order.
         let enough = match (end, self.alone) {
             (End::InOrder, _) => quiet_ms >= QUIET_MS,
             (End::InHaste, true) => quiet_ms >= STUCK_MS,
@@ -184,7 +187,7 @@ impl Leaving {
         if enough { Next::Go(end) } else { Next::Wait }
     }
 
-    /// What is waited for, in words.
+    /// Describes what the shutdown is waiting for.
     fn waits_for<'a>(&self, seen: &'a Seen) -> Waits<'a> {
         Waits {
             alone: self.alone,
@@ -221,7 +224,7 @@ impl fmt::Display for Waits<'_> {
     }
 }
 
-/// The parts of a daemon that are needed to leave.
+/// The daemon components needed for shutdown.
 pub(super) struct Leave<'a> {
     pub(super) raft: &'a Raft,
     pub(super) me: NodeId,
@@ -230,12 +233,13 @@ pub(super) struct Leave<'a> {
     pub(super) shared: &'a Arc<Shared>,
     pub(super) executor: &'a executor::shell::Handle,
     pub(super) stopper: &'a Stopper,
-    /// How long it may take, unless `shutdown-escalation` says otherwise.
+    /// Shutdown timeout, unless `shutdown-escalation` is set.
     pub(super) patience: Duration,
 }
 
 impl Leave<'_> {
-    /// Returns when nothing runs here any more, or when the time is over. // rules/cluster §12.3
+    /// Runs the shutdown. Returns when nothing runs here any more, or on timeout.
+    /// // rules/cluster §12.3
     pub(super) async fn go(self) -> End {
         let began = Mono::now();
         self.stopper.says("the cluster is asked for leave");
@@ -289,7 +293,8 @@ impl Leave<'_> {
                 Mono::now().since(began) / 1000,
                 self.seen(false, &mut spared).active.join(", ")
             ),
-            // Who was let go is expected to be away already; who goes by itself says so, or it would be fenced.
+            // A node that the cluster released is already expected down. One that exits on its own
+            // must record that, or it would be fenced.
             End::InOrder if noted && !*left.borrow() && !leaving.alone => {
                 let gone = Membership {
                     expected: Some("down"),
@@ -334,7 +339,8 @@ impl Leave<'_> {
     }
 }
 
-/// Resources that nobody stops: in maintenance, or not managed. Read anew when the configuration is another one.
+/// Cache of the resources that are not stopped because they are unmanaged or in maintenance.
+/// Refreshed when the configuration changes.
 #[derive(Default)]
 struct Spared {
     configuration: Option<Element>,
@@ -373,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_let_go_goes_and_the_cluster_stops_what_it_can_reach() {
+    fn reachable_node_waits_for_the_cluster_or_the_timeout() {
         let mut node = leaving(false);
         let runs = seen(true, &["vip"], false);
         for now_s in 0..1200 {
@@ -398,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_the_cluster_does_not_reach_helps_itself() {
+    fn unreachable_node_stops_its_resources_itself() {
         let mut node = leaving(false);
         let cut_off = seen(false, &["vip"], false);
         assert_eq!(node.look(Mono(0), &cut_off), Next::Wait);
@@ -428,7 +434,7 @@ mod tests {
 
     // rules/cluster §12.2
     #[test]
-    fn what_does_not_stop_is_left_to_the_guard() {
+    fn resource_that_does_not_stop_is_left_to_the_guard() {
         let mut node = leaving(true);
         let stuck = seen(false, &["db"], false);
         assert_eq!(node.look(Mono(0), &stuck), Next::Wait);

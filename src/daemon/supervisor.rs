@@ -11,11 +11,11 @@ use crate::raft::Raft;
 use crate::terms::CrmExit;
 use crate::{coordinator, executor, fencer};
 
-/// Between two checks. Hangs are counted in checks, so a suspended process blames nobody.
+/// Check interval. Hangs are counted in checks, so suspending the process causes no false alarm.
 const CHECK: Duration = Duration::from_secs(1);
-/// A loop that handles no event for so many checks hangs.
+/// Number of checks without an event after which a loop counts as hung.
 const LOOP_CHECKS: u32 = 30;
-/// The same for one run of the policy.
+/// Number of checks after which a policy engine run counts as hung.
 const POLICY_CHECKS: u32 = 120;
 
 /// Starts tasks whose panic ends the daemon.
@@ -47,7 +47,7 @@ impl Supervisor {
     }
 }
 
-/// Tells a hang from progress by a value that must keep changing.
+/// Detects a hang from a progress counter that stops changing.
 #[derive(Debug)]
 struct Stall {
     name: &'static str,
@@ -66,7 +66,7 @@ impl Stall {
         }
     }
 
-    /// One check, with none for a task that has nothing to do. True if it hangs.
+    /// Performs one check; `progress` is `None` for an idle task. Returns true if the task is hung.
     fn hangs(&mut self, progress: Option<u64>) -> bool {
         let is_stalled = progress.is_some() && progress == self.last;
         self.checks = if is_stalled { self.checks + 1 } else { 0 };

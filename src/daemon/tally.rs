@@ -1,4 +1,4 @@
-//! What is counted of all that passes through the loop of the daemon.
+//! Updates metrics from the events that pass through the daemon's main loop.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +9,16 @@ use crate::presence::PeerState;
 use crate::raft::{Body, Change};
 use crate::terms::NodeId;
 
-/// What was seen before, where a count hangs on that.
+/// The previous state needed to count changes.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     leader: Option<NodeId>,
-    /// In which life each node was heard last, and whether it is suspected.
+    /// The last known incarnation of each node, and whether it is suspected.
     lives: BTreeMap<NodeId, (u64, bool)>,
 }
 
 impl Tally {
-    /// Who leads, if anybody does.
+    /// Counts leader changes.
     pub(super) fn leads(&mut self, leader: Option<NodeId>) {
         let Some(now) = leader else { return };
         if self.leader.replace(now).is_some_and(|before| before != now) {
@@ -26,7 +26,8 @@ impl Tally {
         }
     }
 
-    /// What presence says of a node, to who leads. One that comes back as somebody else was not suspected in vain.
+    /// Counts suspicions from the leader's failure detector. A suspicion counts as withdrawn only
+    /// if the same incarnation returns.
     pub(super) fn peer(&mut self, id: NodeId, name: &str, state: PeerState) {
         match state {
             PeerState::Alive { incarnation } => {
@@ -46,7 +47,7 @@ impl Tally {
         }
     }
 
-    /// Every node sees what was written, so all count the same.
+    /// Counts node losses from applied writes, so that all nodes report the same count.
     pub(super) fn changed(&self, change: &Change) {
         if let Some(Body::Cib(command)) = change.write.as_deref().map(|write| &write.body) {
             losses(command, &mut |node, proof| {
@@ -56,12 +57,12 @@ impl Tally {
     }
 }
 
-/// The losses that a write proves, by node and kind of proof.
+/// Calls `found` with the node and kind of proof for each loss that a write records.
 fn losses(command: &Command, found: &mut dyn FnMut(&str, &str)) {
     if let Op::CommitTransaction(parts) = &command.op {
         parts.iter().for_each(|part| losses(part, found));
     }
-    // A whole CIB that is loaded proves nothing.
+    // Ignore a whole CIB that is loaded: it records no new loss.
     let state = command.input.as_ref().filter(|it| it.is("node_state"));
     let said = |name| state.and_then(|state| state.get(name));
     if let (Some(node), Some(proof)) = (said("uname"), said("proof")) {

@@ -37,8 +37,9 @@ impl Sysrq {
         File::options().write(true).open(TRIGGER).map(Self)
     }
 
-    /// Ends the machine without syncing anything. A power-off shuts devices down first and can
-    /// hang like `reboot(2)`, so it is followed by a reset after `grace`.
+    /// Resets, crashes or powers off the machine without syncing anything. A power-off shuts
+    /// devices down first and can hang like `reboot(2)`, so it is followed by a reset after
+    /// `grace`.
     pub(super) fn end_machine(self, how: End, grace: Duration) {
         match how {
             End::Crashdump if dumps() => self.send(b'c'),

@@ -1,4 +1,4 @@
-//! The daemon's end of its guard.
+//! The daemon's client for its guard.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -14,32 +14,32 @@ use crate::executor::Invocation;
 use crate::node::stop_plan::StopPlan;
 use crate::terms::{RscId, Verb};
 
-/// A guard that does not take a word for so long is no guard; the daemon does not wait for it any longer.
+/// Timeout for a message to the guard. After it the daemon treats the guard as absent.
 const PATIENCE: Duration = Duration::from_millis(100);
 
-/// Tells the guard what it has to know. A guard that is new is told everything first.
+/// Sends state updates to the guard. A newly connected guard first receives the full state.
 #[derive(Debug)]
 pub struct Feeder {
-    /// The process that the guard kills when it is late.
+    /// The process that the guard kills when it misses its deadline.
     pid: i32,
     socket: PathBuf,
     stream: Option<UnixStream>,
     lease: Option<Lease>,
-    /// What this daemon knows: how a resource is stopped, or that it does not run.
+    /// The stop call of each known resource, or `None` if it is not running.
     resources: BTreeMap<RscId, Option<StopCall>>,
     promoted: BTreeSet<RscId>,
     plan: Arc<StopPlan>,
-    /// The daemon has taken its leave, and misses no guard any more.
+    /// Whether the daemon has signed off, so that a missing guard is no longer an error.
     left: bool,
 }
 
 impl Feeder {
-    /// Feeds the guard that listens in this directory, for this process.
+    /// Creates a client, for this process, of the guard that listens in this directory.
     pub fn new(dir: &Path) -> Self {
         Self::of(std::process::id().cast_signed(), dir)
     }
 
-    /// The same for another process; 0 is none.
+    /// Creates a client for another process; 0 means no process.
     pub(super) fn of(pid: i32, dir: &Path) -> Self {
         Self {
             pid,
@@ -53,7 +53,7 @@ impl Feeder {
         }
     }
 
-    /// Whether a guard listens that knows everything that this feeder was told.
+    /// Connects if necessary. Returns whether a guard is connected and has the full state.
     pub fn connect(&mut self) -> bool {
         if self.stream.is_some() {
             return true;
@@ -85,17 +85,17 @@ impl Feeder {
         all.iter().all(|word| self.say(word).is_ok())
     }
 
-    /// The guard's process, while there is a connection to it.
+    /// Returns the guard's PID, if connected.
     pub fn guard_pid(&self) -> Option<i32> {
         use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
         let found = getsockopt(self.stream.as_ref()?, PeerCredentials).ok()?;
         Some(found.pid())
     }
 
-    /// A few times per lease. A broken connection is made anew with the next one.
+    /// Sends the lease; called several times per lease period. Reconnects if necessary.
     ///
     /// # Errors
-    /// Fails when there is no guard, unless this daemon has sent it away.
+    /// Fails if there is no guard, unless this daemon has dismissed it.
     pub fn lease(&mut self, lease: Lease) -> std::io::Result<()> {
         if self.left {
             return Ok(());
@@ -107,7 +107,8 @@ impl Feeder {
         self.say(&Word::Lease(lease))
     }
 
-    /// How a resource that may run from now on is stopped, or that it is gone. True when the guard has it.
+    /// Registers the stop call of a resource that may now be running, or unregisters the resource.
+    /// Returns true once the guard has received it.
     pub fn resource(&mut self, rsc: &RscId, stop: Option<&Invocation>) -> bool {
         let is_promoted = stop.is_some_and(|call| call.task == Verb::Demote);
         let was_promoted = self.promoted.remove(rsc);
@@ -150,14 +151,15 @@ impl Feeder {
             .is_some_and(|(guard, own)| guard != own)
     }
 
-    /// Ends the guard so that a new one can take its place.
+    /// Makes the guard exit so that a new one can take its place.
     pub(in crate::daemon) fn dismiss(&mut self) {
         let _ = self.say(&Word::Bye);
         self.stream = None;
     }
 
-    /// The watchdog of this node as its guard sees it; none when it has none, or no guard that knows of watchdogs. Asked on a
-    /// connection of its own: what a guard of an older version does not understand must not cost it the other one.
+    /// Returns the guard's watchdog status, or `None` if there is no watchdog or no guard that
+    /// supports watchdogs. Uses a separate connection, so that an older guard that rejects the
+    /// request does not close the main one.
     pub fn watchdog(&self) -> Option<Dog> {
         let mut stream = UnixStream::connect(&self.socket).ok()?;
         stream.set_write_timeout(Some(PATIENCE)).ok()?;
@@ -170,7 +172,7 @@ impl Feeder {
         serde_json::from_str(&answer).ok()?
     }
 
-    /// Nothing runs here any more, and nobody has to be guarded.
+    /// Notifies the guard that all resources have stopped and it is no longer needed.
     pub fn bye(&mut self) {
         if self.connect() {
             let _ = self.say(&Word::Bye);
@@ -178,14 +180,14 @@ impl Feeder {
         self.left = true;
     }
 
-    /// Has the guard end this machine, if it has a watchdog.
+    /// Requests that the guard reset this machine, if it has a watchdog.
     pub fn reset(&mut self) {
         if self.connect() {
             let _ = self.say(&Word::Reset);
         }
     }
 
-    /// Says a word, and waits for the answer if it has one.
+    /// Sends a message and waits for its acknowledgement, if it has one.
     fn say(&mut self, word: &Word) -> std::io::Result<()> {
         let mut line = serde_json::to_vec(word).map_err(std::io::Error::other)?;
         line.push(b'\n');
@@ -206,7 +208,7 @@ impl Feeder {
     }
 }
 
-/// The presence thread's own connection to the guard. It never blocks.
+/// The lease thread's own connection to the guard. It never blocks.
 #[derive(Debug)]
 pub(in crate::daemon) struct Renewals {
     socket: PathBuf,

@@ -1,8 +1,10 @@
-//! The guard's state in the runtime directory, so that its successor meets the same deadlines.
+//! Persists the guard's state in the runtime directory, so that its successor meets the same
+//! deadlines.
 //!
-//! `journal` has the boot id, then the daemon's messages as JSON lines; it is rewritten when it has
-//! grown. `lease` has one line, overwritten in place: the moment at which addresses under the short
-//! lease end (0 if there are none), then the lease. The native address agent reads that moment, too.
+//! `journal` holds the boot ID, then the daemon's messages as JSON lines; it is compacted when it
+//! has grown. `lease` holds one line, overwritten in place: the time at which addresses under the
+//! short lease expire (0 if there are none), then the lease. The native address agent also reads
+//! that time.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -19,7 +21,7 @@ const SLACK: usize = 256;
 /// Length of the line in `lease`.
 const LEASE_BYTES: usize = 160;
 
-/// The open files.
+/// The open journal and lease files.
 #[derive(Debug)]
 pub(in crate::daemon) struct Journal {
     dir: PathBuf,
@@ -47,12 +49,12 @@ fn line(word: &Word) -> Vec<u8> {
 }
 
 impl Journal {
-    /// The file from which the end of the short lease can be read.
+    /// Returns the path of the file that holds the expiry time of the short lease.
     pub(in crate::daemon) fn lease_file(dir: &Path) -> PathBuf {
         dir.join("lease")
     }
 
-    /// Whether a guard is running, or was killed: one that ends in order removes its journal.
+    /// Whether a guard is running or was killed. A guard that exits cleanly removes its journal.
     pub(in crate::daemon) fn exists(dir: &Path) -> bool {
         Self::read(dir).is_some()
     }
@@ -75,7 +77,7 @@ impl Journal {
                 .lines()
                 .filter_map(|line| serde_json::from_str(line).ok());
             for word in words.chain(lease.map(Word::Lease)) {
-                // As heard long ago: no daemon is known to be at work.
+                // Replay with timestamp 0: no daemon is known to be alive.
                 watch.hear(Mono(0), word);
             }
             if watch.stops().is_empty() {
@@ -93,7 +95,7 @@ impl Journal {
         Ok(journal)
     }
 
-    /// Records a message that `watch` has just taken in.
+    /// Records a message that `watch` has just processed.
     pub(super) fn record(&mut self, word: &Word, watch: &Watch) {
         let written = match word {
             Word::Lease(_) | Word::Renewed(..) => self.write_lease(watch),
@@ -112,7 +114,7 @@ impl Journal {
         }
     }
 
-    /// Nothing is left for a successor to do.
+    /// Deletes the journal, once nothing is left for a successor to do.
     pub(super) fn remove(&mut self) {
         self.journal = None;
         let _ = fs::remove_file(self.dir.join("journal"));

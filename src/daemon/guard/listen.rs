@@ -1,4 +1,5 @@
-//! The guard's process: one thread that waits for words and for the time, and acts once.
+//! The guard's event loop: one thread that waits for messages and deadlines, and intervenes at most
+//! once.
 
 use std::io::{ErrorKind, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
@@ -16,18 +17,20 @@ use super::watchdog::{Dog, Wanted, Watchdog};
 use super::{StopCall, Word, lock_of};
 use crate::clock::Mono;
 
-/// Longest line of a daemon, in bytes: a stop call with all its parameters.
+/// Maximum length of a message from the daemon, in bytes. It must fit a stop call with all its
+/// parameters.
 const LINE: usize = 1 << 20;
 
-/// What `systole guard` does: listens on `socket` until its daemon says good-bye, or until it had to act. `stop`
-/// kills agents that still run, and stops everything; it says whether that has certainly worked. If not, and this node has a
-/// `watchdog`, the guard stays and starves it.
+/// Runs `systole guard`: listens on `socket` until the daemon signs off or the guard has to
+/// intervene. `stop` kills running agents, stops all resources, and returns whether that definitely
+/// succeeded. If not, and this node has a `watchdog`, the guard keeps running and sends no more
+/// keepalives.
 ///
-/// A second guard waits here until the first one has ended: nothing is started on this node while one is stopping
-/// what ran before.
+/// A second guard blocks here until the first has exited, so nothing starts on this node while
+/// earlier resources are being stopped.
 ///
 /// # Errors
-/// Fails when the lock or the socket cannot be made.
+/// Fails if the lock or the socket cannot be created.
 pub fn run(
     socket: &Path,
     watchdog: Option<&Wanted>,
@@ -54,7 +57,8 @@ pub(super) fn serve(
     journal: Option<&Path>,
     stop: impl Fn(Job) -> bool,
 ) -> std::io::Result<()> {
-    // Its name is the daemon's, so whoever sends that one a SIGHUP sends it here, too.
+    // The guard has the daemon's process name, so a SIGHUP sent to the daemon by name arrives here
+    // too.
     signal_hook::flag::register(signal_hook::consts::SIGHUP, Arc::default())?;
     let lock = std::fs::File::create(lock_of(socket))?;
     flock(&lock, FlockOperation::LockExclusive)?;
@@ -93,7 +97,7 @@ pub(super) fn serve(
                 wait(&listener, &daemons, bell, until.since(now).max(1));
             }
             verdict @ (Verdict::Act | Verdict::RemoveAddresses) => {
-                // A message that has arrived meanwhile may be the one that was waited for.
+                // A message that has just arrived may change the verdict.
                 if hear(
                     &mut daemons,
                     &mut watch,
@@ -145,7 +149,7 @@ pub(super) fn serve(
                 Some(watchdog) if watchdog.is_endless() => watchdog.dismiss(),
                 _ => break true,
             }
-            // The next daemon finds this guard.
+            // The next daemon reuses this guard.
             watch = Watch::new(Mono::now());
             journal.iter_mut().for_each(Journal::remove);
         }
@@ -156,18 +160,18 @@ pub(super) fn serve(
     Ok(())
 }
 
-/// Whether the machine goes on: as far as its daemon is concerned, and its shared disks.
+/// Whether both the lease state and the shared disks allow a watchdog keepalive.
 fn may_feed(watch: &Watch, watchdog: Option<&Watchdog>, now: Mono) -> bool {
     watch.may_feed(now) && watchdog.is_some_and(|it| it.may_go_on(now, watch.heard))
 }
 
-/// Nothing runs here any more, and the watchdog has nobody to end. Or something may, and then it must not be fed again:
-/// neither by this guard nor by one after it, which waits for the end of this one.
+/// Disarms the watchdog if all resources have stopped. Otherwise never returns, so that no more
+/// keepalives are sent: neither by this guard nor by a successor, which waits for this one to exit.
 fn finish(watchdog: Option<Watchdog>, stopped: bool) -> std::io::Result<()> {
     let Some(mut watchdog) = watchdog else {
         return Ok(());
     };
-    // An order may have come while all was stopped.
+    // A poison pill may have arrived while resources were being stopped.
     watchdog.look(Mono::now());
     if !watchdog.ends() && (stopped || watchdog.hungry_at().is_none()) {
         watchdog.close();
@@ -187,8 +191,8 @@ fn finish(watchdog: Option<Watchdog>, stopped: bool) -> std::io::Result<()> {
     }
 }
 
-/// Whoever feeds a watchdog does not wait for a disk: program and libraries are in memory, and nothing leaves it. What is
-/// only reserved is not brought there, which for the allocator would be a gigabyte.
+/// Locks the binary and its libraries in memory, so that keepalives never wait for a disk. Memory
+/// that is only reserved (a gigabyte, for the allocator) is not faulted in.
 fn stay_in_memory() {
     use rustix::mm::{MlockAllFlags, mlockall};
     let locked = mlockall(MlockAllFlags::CURRENT | MlockAllFlags::ONFAULT);
@@ -200,7 +204,7 @@ fn stay_in_memory() {
     }
 }
 
-/// Looks at each page that is mapped of a file. What can't be read there does not keep it from the rest.
+/// Touches every file-backed page. An unreadable mapping does not stop the others from being read.
 fn read_in() -> std::io::Result<()> {
     const PAGE: usize = 4096;
     let mut all = Ok(());
@@ -225,14 +229,14 @@ fn read_in() -> std::io::Result<()> {
     all
 }
 
-/// A connection to a daemon, or to the one before it.
+/// A connection to the current or a previous daemon.
 struct Daemon {
     stream: UnixStream,
     unread: Vec<u8>,
     open: bool,
 }
 
-/// Sleeps until somebody says something, or an order for this machine arrives, or for so long.
+/// Blocks until a message or a poison pill arrives, or for at most `ms`.
 fn wait(listener: &UnixListener, daemons: &[Daemon], bell: Option<BorrowedFd<'_>>, ms: u64) {
     let sources = std::iter::once(listener.as_fd()).chain(bell);
     let sources = sources.chain(daemons.iter().map(|d| d.stream.as_fd()));
@@ -243,11 +247,11 @@ fn wait(listener: &UnixListener, daemons: &[Daemon], bell: Option<BorrowedFd<'_>
         tv_sec: (ms / 1000).cast_signed(),
         tv_nsec: ((ms % 1000) * 1_000_000).cast_signed(),
     };
-    // An interruption is as good as an end: everything is looked at again.
+    // EINTR is harmless: the caller rechecks everything.
     let _ = poll(&mut fds, Some(&timeout));
 }
 
-/// Takes what the daemons said; true when one has left in good order.
+/// Processes pending messages from daemons. Returns true if one has signed off cleanly.
 fn hear(
     daemons: &mut Vec<Daemon>,
     watch: &mut Watch,
@@ -259,8 +263,9 @@ fn hear(
         daemon.read();
         while let Some(end) = daemon.unread.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = daemon.unread.drain(..=end).collect();
-            // A guard outlives its daemon, and the next one may be of a newer release: words that are not in the first one and
-            // await an answer begin with a question mark.
+            // A guard outlives its daemon, and the next daemon may be newer. Messages that were
+            // added after the first release and expect a response therefore start with a question
+            // mark.
             let (asks, word) = match line.strip_prefix(b"?") {
                 Some(word) => (true, word),
                 None => (false, &line[..]),
@@ -275,14 +280,14 @@ fn hear(
                     if let Some(journal) = &mut journal {
                         journal.record(&word, watch);
                     }
-                    // A daemon that does not read it any more does not wait for it either.
+                    // A daemon that has stopped reading is not waiting for the response.
                     if !answer.is_empty() && daemon.stream.write_all(&answer).is_err() {
                         daemon.open = false;
                     }
                 }
                 Err(e) => {
                     tracing::warn!("the guard skips what it does not understand: {e}");
-                    // An empty line is no answer to anything else.
+                    // An empty line cannot be mistaken for a real response.
                     if asks && daemon.stream.write_all(b"\n").is_err() {
                         daemon.open = false;
                     }
@@ -373,7 +378,7 @@ mod tests {
         panic!("{what} did not happen within 10 s");
     }
 
-    /// What the guard stopped at the end.
+    /// Runs a guard against `daemon` and returns the resources it stopped.
     fn guarded(daemon: impl FnOnce(&Path)) -> Vec<String> {
         let dir = tempfile::tempdir().expect("temporary directory");
         let socket = super::super::socket_of(dir.path());
@@ -396,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_told_just_before_the_daemon_froze_is_stopped() {
+    fn stops_resources_registered_just_before_the_daemon_froze() {
         let stopped = guarded(|dir| {
             let mut feeder = Feeder::of(0, dir);
             until("the guard's answer", || feeder.connect());
@@ -406,14 +411,15 @@ mod tests {
             assert!(feeder.resource(&"vip".into(), Some(&stop_of("vip"))));
             assert!(feeder.resource(&"db".into(), Some(&stop_of("db"))));
             assert!(feeder.resource(&"db".into(), None));
-            // Not a word after this, and the connection stays open: a daemon that was sent SIGSTOP.
+            // No more messages, but the connection stays open, as with a daemon that received
+            // SIGSTOP.
             std::thread::sleep(Duration::from_millis(400));
         });
         assert_eq!(stopped, ["vip"]);
     }
 
     #[test]
-    fn a_new_guard_is_told_everything_that_the_old_one_knew() {
+    fn new_guard_receives_the_full_state() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let mut feeder = Feeder::of(0, dir.path());
         assert!(
@@ -442,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn words_of_a_newer_daemon_are_skipped_and_questions_answered() {
+    fn skips_unknown_messages_and_responds_to_unknown_requests() {
         let stopped = guarded(|dir| {
             let socket = super::super::socket_of(dir);
             until("the guard", || UnixStream::connect(&socket).is_ok());
@@ -462,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watchdog_that_cannot_be_disarmed_is_fed_when_the_daemon_has_left() {
+    fn nowayout_watchdog_gets_keepalives_after_the_daemon_exits() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let device = dir.path().join("dog");
         std::fs::write(device.with_extension("nowayout"), "").expect("ours");
@@ -472,7 +478,7 @@ mod tests {
             ..Wanted::default()
         };
         let socket = super::super::socket_of(dir.path());
-        // It never ends.
+        // This guard never exits.
         std::thread::spawn(move || run(&socket, Some(&wanted), |_| true));
         let mut feeder = Feeder::of(0, dir.path());
         until("the guard's answer", || feeder.connect());
@@ -485,9 +491,10 @@ mod tests {
         until("an answer for the next daemon", || next.connect());
     }
 
-    /// Leases go on arriving while a daemon ends: it would start another guard that has nobody to guard.
+    /// Leases keep arriving during shutdown. An error would make the daemon start another, useless
+    /// guard.
     #[test]
-    fn a_daemon_that_has_left_misses_no_guard() {
+    fn missing_guard_is_not_an_error_after_sign_off() {
         let stopped = guarded(|dir| {
             let mut feeder = Feeder::of(0, dir);
             until("the guard's answer", || feeder.connect());
@@ -500,7 +507,7 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_that_nobody_reads_is_no_guard() {
+    fn unread_socket_does_not_count_as_a_guard() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let _ended = UnixListener::bind(super::super::socket_of(dir.path())).expect("ours");
         let mut feeder = Feeder::of(0, dir.path());
@@ -548,7 +555,7 @@ mod tests {
         assert_eq!(order.into_inner().unwrap(), ["stopped", "connected"]);
     }
 
-    /// Plays the hardware: a machine whose watchdog was not fed for its timeout is reset.
+    /// Emulates the hardware: the machine is reset if the last keepalive is older than the timeout.
     fn is_reset(dog: &Path) -> bool {
         let text = std::fs::read_to_string(dog).unwrap_or_default();
         let number = |name: &str| {
@@ -562,7 +569,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watchdog_is_fed_while_the_lease_lasts_and_disarmed_at_the_end() {
+    fn watchdog_gets_keepalives_during_the_lease_and_is_disarmed_on_exit() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let socket = super::super::socket_of(dir.path());
         let wanted = Wanted {
@@ -591,9 +598,9 @@ mod tests {
         assert_eq!(text, "closed\n");
     }
 
-    /// The guard stays for good then, so it is a process of its own that the test ends: here, a thread that is left.
+    /// The guard never exits in this case, so the test leaks its thread.
     #[test]
-    fn what_cannot_be_stopped_is_ended_by_the_watchdog() {
+    fn watchdog_resets_the_node_if_a_stop_fails() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let socket = super::super::socket_of(dir.path());
         let wanted = Wanted {
@@ -611,7 +618,8 @@ mod tests {
         assert!(feeder.resource(&"vip".into(), Some(&stop_of("vip"))));
         assert!(!is_reset(&dog));
         until("the reset", || is_reset(&dog));
-        // A new guard would feed it again: it has to wait for the end of the first, which does not come.
+        // A new guard would send keepalives again, but it must wait for the first, which never
+        // exits.
         let mut anew = Feeder::of(0, dir.path());
         assert!(!anew.connect());
         assert!(is_reset(&dog));

@@ -1,19 +1,23 @@
-//! The guard stops what a dead or frozen daemon left running, before anyone else may take it over.
-//! Enters: [`Word`]s of its daemon: until when the run lease lasts, what may run here and how it is stopped.
-//! Leaves: at worst, the daemon killed, its agents killed, and everything stopped.
-//! May touch: its socket, its lock and its marks in the node's directory; processes of this node; its slots on shared disks; the
-//! machine's power.
+//! The guard stops the resources of a dead or frozen daemon before another node may take them over.
 //!
-//! It is a process of its own, small and idle. When the lease has run out and the daemon is unresponsive, or misses a
-//! resource's deadline, the guard kills the daemon (so that it does not resume with outdated commands) and carries out
-//! the stop plan. It outlives the daemon: a restarted one finds it by its socket. A restarted guard finds its journal.
+//! Inputs: messages ([`Word`]) from its daemon: when the run lease expires, which resources may be
+//! running, and how to stop them.
+//! Outputs: in the worst case, kills the daemon and its agents and stops all resources.
+//! Side effects: its socket, lock and marker files in the node directory; this node's processes;
+//! its slots on shared disks; resetting or powering off the machine.
 //!
-//! Where the node has a watchdog, the guard feeds it: while the lease lasts, while what runs may go on without one, and
-//! while certainly nothing runs. So a node that cannot stop what it runs, whatever the reason, is reset by its timeout
-//! after its lease ran out, also when daemon and guard are frozen both.
+//! The guard is a small, mostly idle process of its own. If the lease has expired and the daemon is
+//! unresponsive or misses a resource's deadline, the guard kills the daemon (so that it does not
+//! resume with outdated commands) and executes the stop plan. It outlives the daemon: a restarted
+//! daemon reconnects to its socket. A restarted guard recovers from its journal.
 //!
-//! Where the node has a slot on shared disks (sbd), the guard reads it, and ends the machine when that is what stands there, or
-//! when neither its disks nor its peers can tell that nobody ordered it.
+//! If the node has a watchdog, the guard sends it keepalives while the lease is valid, while the
+//! running resources need no lease, or while definitely nothing is running. A node that cannot stop
+//! its resources, for any reason, is therefore reset within the watchdog timeout after its lease
+//! expired, even if both daemon and guard are frozen.
+//!
+//! If the node has a slot on shared disks (sbd), the guard polls it. It self-fences on a poison
+//! pill, or when neither the disks nor the peers can confirm that none was sent.
 //!
 //! ```text
 //!   executor ── may run / gone, before each start ──► feeder ──► socket ──► watch ──► stops
@@ -51,40 +55,42 @@ pub use slots::Slots;
 pub(super) use watch::{Verdict, Watch};
 pub use watchdog::{Dog, Look, Wanted};
 
-/// What the daemon tells its guard.
+/// A message from the daemon to its guard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Word {
-    /// The first word of a daemon: its process. Answered by one byte.
+    /// The daemon's first message, with its PID. Acknowledged with one byte.
     Hello(i32),
-    /// A few times per lease.
+    /// The current lease; sent several times per lease period.
     Lease(Lease),
-    /// From now on this may run here; said before it is started, which waits for the answer of one byte: a word that
-    /// lies in the socket of a guard that has just ended has not arrived.
+    /// This resource may now be running. The start waits for the one-byte acknowledgement, because
+    /// a message left in the socket of a guard that has just exited was never processed.
     MayRun(StopCall),
-    /// This certainly does not run here.
+    /// This resource is definitely not running here.
     Gone(RscId),
-    /// The lease was renewed: its end, and when a majority heard the node. No sign that the rest of the daemon works.
+    /// The lease was renewed: its expiry, and when a majority last heard from the node. This does
+    /// not prove that the rest of the daemon works.
     Renewed(u64, u64),
     /// Whether a resource may be promoted; sent before its [`Word::MayRun`].
     Promoted(RscId, bool),
     /// A resource's step of the stop plan, or that it has none any more.
     Step(RscId, Option<StopStep>),
-    /// How is the watchdog? Answered by a line: a [`Dog`], or `null` for a node that has none.
+    /// Requests the watchdog status. The response is one line: a [`Dog`], or `null` if the node has
+    /// no watchdog.
     Health,
-    /// The cluster counts on the watchdog to have ended this machine: it ends now.
+    /// The cluster assumes that the watchdog has reset this machine, so reset it now.
     Reset,
-    /// The node leaves in good order: nothing is left to stop.
+    /// The node is shutting down cleanly, and nothing is left to stop.
     Bye,
 }
 
 impl Word {
-    /// Whether the daemon waits until it has arrived.
+    /// Whether the daemon waits for an acknowledgement.
     fn is_answered(&self) -> bool {
         matches!(self, Self::Hello(_) | Self::MayRun(_))
     }
 }
 
-/// How a resource is stopped.
+/// The agent call that stops a resource.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StopCall {
     /// The resource.
@@ -108,18 +114,19 @@ impl From<&Invocation> for StopCall {
     }
 }
 
-/// Where the guard of this data directory listens.
+/// Returns the path of the guard's socket in this data directory.
 pub fn socket_of(dir: &Path) -> PathBuf {
     dir.join("guard.sock")
 }
 
-/// Whether a guard of this data directory lives: it listens, or stops what ran here, or waits for its machine to be reset.
+/// Whether a guard is alive for this data directory: listening, stopping resources, or waiting for
+/// the machine to be reset.
 pub(super) fn is_there(dir: &Path) -> bool {
     let lock = std::fs::File::open(lock_of(&socket_of(dir)));
     lock.is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockShared).is_err())
 }
 
-/// Held by the one guard of this data directory as long as it lives.
+/// Returns the path of the lock that the active guard holds for its lifetime.
 fn lock_of(socket: &Path) -> PathBuf {
     socket.with_extension("lock")
 }

@@ -17,9 +17,10 @@ use crate::process::{self, ControlGroup};
 use crate::rpc::{NodeConfig, Paths};
 use crate::terms::CrmExit;
 
-/// How long a daemon waits for a guard that does not come, and how often it logs that it waits for one at work.
+/// How long a daemon waits for a guard to appear, and how often it logs while it waits for a busy
+/// one.
 const PATIENCE_MS: u32 = 30_000;
-/// How often it checks that the guard it waits for is still there.
+/// Interval between checks that the awaited guard is still alive.
 const RESPAWN_MS: u64 = 500;
 
 /// Connects to this node's guard, and starts one if there is none. One that is stopping resources is
@@ -59,7 +60,7 @@ pub(in crate::daemon) async fn start(paths: &Paths, program: &Path, feeder: &Mut
     }
 }
 
-/// Starts a guard. A second one waits until the first has ended.
+/// Starts a guard. A second one waits until the first has exited.
 pub(in crate::daemon) fn spawn(data: &Path, program: &Path) {
     let args = ["guard".as_ref(), "--dir".as_ref(), data.as_os_str()];
     if let Err(e) = process::detach(program, &args) {
@@ -67,7 +68,7 @@ pub(in crate::daemon) fn spawn(data: &Path, program: &Path) {
     }
 }
 
-/// What `systole guard` does.
+/// Entry point of `systole guard`.
 pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     log::init();
     let paths = Paths::of(dir);

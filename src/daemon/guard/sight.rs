@@ -1,11 +1,12 @@
-//! What a node knows of its slots on shared disks, and what follows from that. Pure.
+//! The state of this node's SBD slots, and the self-fencing decision based on it. Pure.
 //!
-//! Whoever fences this node writes an order on the disks, waits for `msgwait` and takes it for dead. So the node has to be dead by
-//! then, also when it could not read the order. It goes on for as long as something says that there was none:
+//! The fencing node writes a poison pill to the disks, waits for `msgwait`, and then assumes that
+//! this node is dead. This node must therefore be dead by then, even if it could not read the pill.
+//! It keeps running only while it has recent evidence that no pill was sent:
 //!
 //! ```text
-//!   newest moment of   enough disks were read  ──┐
-//!                      a majority heard it     ──┴─► + msgwait - its watchdog's time: until then the watchdog is fed
+//!   latest time at which   enough disks were read    ──┐
+//!                          a majority heard from it  ──┴─► + msgwait - watchdog timeout: keepalives end
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -15,11 +16,12 @@ use crate::clock::Mono;
 use crate::sbd::{Mailbox, Message};
 use crate::terms::Disks;
 
-/// A slot is looked at twice in the time that its disk names, so that of two nodes which shoot each other the first shot is
-/// heard before the other one falls. One that was not read for so many looks can't be read.
+/// Number of missed polls after which a slot counts as unreadable. A slot is polled twice per loop
+/// interval of its disk, so that when two nodes fence each other, the first pill takes effect
+/// before the second.
 const STALE_LOOKS: u64 = 5;
 
-/// How this machine is ended.
+/// How this machine self-fences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
     Reset,
@@ -27,18 +29,19 @@ pub(super) enum End {
     Crashdump,
 }
 
-/// What is done about an order.
+/// The reaction to the message in a slot.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Answer {
-    /// There is none.
+    /// The slot is empty.
     Nothing,
-    /// It is taken out of the slot, and the log says why.
+    /// Clear the slot and log this reason.
     Clear(String),
-    /// It stays there: whoever sent it sees it until this machine is back.
+    /// Self-fence. The pill stays in the slot, visible to its sender, until this machine is back.
     Obey(End),
 }
 
-/// What follows from what stands in the slot. An order that is older than this boot was for an earlier life of the machine.
+/// Decides how to react to a slot's message. A pill from before this boot targeted an earlier
+/// incarnation of the machine.
 pub(super) fn answer(mailbox: &Mailbox, is_older: bool) -> Answer {
     let (word, from) = (mailbox.message.map(Message::as_str), &mailbox.from);
     let end = match mailbox.message {
@@ -65,22 +68,24 @@ pub(super) fn answer(mailbox: &Mailbox, is_older: bool) -> Answer {
     }
 }
 
-/// A shared disk as the guard sees it.
+/// The guard's status of a shared disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedDisk {
-    /// Its device.
+    /// Device path.
     pub device: String,
-    /// The name that is written on it.
+    /// The UUID in the disk's header.
     pub uuid: Option<Uuid>,
-    /// After this time, in milliseconds, who sent an order takes it for carried out; 0 while that is not known.
+    /// Time after which the sender assumes that a poison pill has taken effect, in milliseconds; 0
+    /// if not yet known.
     pub msgwait_ms: u64,
-    /// The slot of this node is read.
+    /// Whether this node's slot was read recently.
     pub is_read: bool,
-    /// Why not.
+    /// Why the slot cannot be read.
     pub why: Option<String>,
 }
 
-/// Whether a node whose watchdog resets it after `timeout_ms` obeys its slot on these disks, and else why not.
+/// Returns the disks through which a node with a watchdog timeout of `timeout_ms` can be fenced, or
+/// the reason why it cannot.
 pub(super) fn obeys(disks: &[SharedDisk], timeout_ms: u64) -> Result<Disks, String> {
     if timeout_ms == 0 {
         return Err("its watchdog is not armed, so nothing would end it without its disks".into());
@@ -108,44 +113,47 @@ pub(super) fn obeys(disks: &[SharedDisk], timeout_ms: u64) -> Result<Disks, Stri
     Ok(Disks::new(disks.iter().map(|disk| disk.uuid)))
 }
 
-/// Who sends an order needs more than half of the disks for it. So many have to be read that one of those is among them.
+/// Returns how many disks must be read to overlap with any majority that a poison pill was written
+/// to.
 fn enough(disks: usize) -> usize {
     disks - disks / 2
 }
 
-/// A slot that was looked at.
+/// The result of one poll of a slot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Look {
-    /// Which of the disks.
+    /// Index of the disk.
     pub(super) disk: usize,
-    /// When the look began: what is written later is not in it.
+    /// When the poll began. Later writes may be missing from it.
     pub(super) began: Mono,
     pub(super) found: Result<Found, String>,
 }
 
-/// What was found.
+/// The data from a successful poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Found {
     pub(super) uuid: Option<Uuid>,
     pub(super) msgwait_ms: u64,
-    /// Between two looks.
+    /// Poll interval.
     pub(super) pause_ms: u64,
     pub(super) end: Option<End>,
 }
 
-/// All looks together.
+/// The combined state of all slots.
 #[derive(Debug)]
 pub(super) struct Sight {
     disks: Vec<(SharedDisk, Option<Mono>, u64)>,
-    /// The watchdog resets the machine after this time.
+    /// The watchdog timeout.
     timeout_ms: u64,
-    /// Others may count on it that this node obeys; nothing was ordered before that moment as far as an earlier guard knew.
+    /// Set once peers may rely on this node honouring poison pills. As far as an earlier guard
+    /// knew, none was sent before this time.
     counted_on: Option<Mono>,
     end: Option<End>,
 }
 
 impl Sight {
-    /// `counted_on`: an earlier guard of this boot has read a slot, so others may count on this one, too.
+    /// `counted_on`: an earlier guard read a slot during this boot, so peers may rely on this guard
+    /// too.
     pub(super) fn new(now: Mono, devices: &[String], timeout_ms: u64, counted_on: bool) -> Self {
         let disk = |device: &String| SharedDisk {
             device: device.clone(),
@@ -179,12 +187,12 @@ impl Sight {
         }
     }
 
-    /// How this machine is to be ended, if somebody wants that.
+    /// Returns how to self-fence, if a poison pill was received.
     pub(super) fn end(&self) -> Option<End> {
         self.end
     }
 
-    /// The disks as they are now. From the first time on that they are good, others may count on them.
+    /// Returns the current disk status. Once the disks have been usable, peers may rely on them.
     pub(super) fn disks(&mut self, now: Mono) -> Vec<SharedDisk> {
         let is_read = |at: Option<Mono>, stale_ms| at.is_some_and(|at| now.since(at) <= stale_ms);
         let disks = self.disks.iter().map(|(disk, at, stale_ms)| SharedDisk {
@@ -198,12 +206,12 @@ impl Sight {
         disks
     }
 
-    /// The daemon has left in good order: nobody counts on a node on which nothing runs.
+    /// Records a clean daemon shutdown. Peers do not rely on fencing a node that runs nothing.
     pub(super) fn dismiss(&mut self) {
         self.counted_on = None;
     }
 
-    /// Whether the machine may go on, which a majority heard last at `heard`.
+    /// Whether the machine may keep running. `heard` is when a majority last heard from it.
     pub(super) fn may_go_on(&self, now: Mono, heard: Mono) -> bool {
         if self.end.is_some() {
             return false;
@@ -218,7 +226,7 @@ impl Sight {
         now < known.plus(self.patience_ms())
     }
 
-    /// What is left of the shortest msgwait when the watchdog has had its time, and a little more.
+    /// Returns the shortest `msgwait`, minus the watchdog timeout and a safety margin.
     fn patience_ms(&self) -> u64 {
         let known = self.disks.iter().map(|(disk, ..)| disk.msgwait_ms);
         let msgwait_ms = known.filter(|ms| *ms > 0).min();
@@ -246,13 +254,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_shared_disks_goes_on_for_as_long_as_its_daemon_says() {
+    fn node_without_shared_disks_never_self_fences_for_them() {
         let mut sight = Sight::new(Mono(1_000), &[], 5_000, true);
         assert!(sight.disks(Mono(2_000)).is_empty());
         assert!(sight.may_go_on(Mono(1_000_000), Mono(0)));
     }
 
-    /// A node with a watchdog of 5 s that has read all its disks at 1 s.
+    /// A node with a 5 s watchdog that read all its disks at 1 s.
     fn sight(disks: usize) -> Sight {
         let names: Vec<String> = (0..disks).map(|disk| format!("/dev/{disk}")).collect();
         let mut sight = Sight::new(Mono(0), &names, 5_000, false);
@@ -263,11 +271,12 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_ends_before_msgwait_is_over_when_neither_disks_nor_peers_are_there() {
+    fn self_fences_within_msgwait_without_disks_and_peers() {
         let disk_broke = Mono(1_000);
         for (now, heard, goes_on) in [
             (4_900, 0, true),
-            // Fed for the last time now, it is reset at 10 s, a second before an order of 1 s counts as carried out.
+            // With the last keepalive now, the reset is at 10 s: one second before a pill sent at 1
+            // s is assumed to have taken effect.
             (5_000, 0, false),
             (60_000, 58_000, true),
             (62_000, 58_000, false),
@@ -282,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn enough_disks_are_those_that_an_order_can_not_pass_by() {
+    fn readable_disks_must_overlap_every_majority() {
         for (disks, readable, goes_on) in [
             (1, 0, false),
             (1, 1, true),
@@ -308,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn who_never_read_its_slot_is_not_reset_for_that() {
+    fn node_that_never_read_its_slot_is_not_reset() {
         let mut sight = Sight::new(Mono(0), &["/dev/a".into()], 5_000, false);
         sight.take(Look {
             disk: 0,
@@ -318,14 +327,14 @@ mod tests {
         let why = obeys(&sight.disks(Mono(20)), 5_000);
         assert_eq!(why, Err("/dev/a: not there".into()));
         assert!(sight.may_go_on(Mono(99_000), Mono(0)));
-        // A guard that was started anew can't know that from itself.
+        // A restarted guard has to be told that the slot was read before.
         let anew = Sight::new(Mono(50_000), &["/dev/a".into()], 5_000, true);
         assert!(anew.may_go_on(Mono(53_000), Mono(0)));
         assert!(!anew.may_go_on(Mono(55_000), Mono(0)));
     }
 
     #[test]
-    fn an_order_ends_the_machine_whoever_hears_it() {
+    fn poison_pill_fences_the_node_even_while_peers_hear_it() {
         let mut sight = sight(3);
         sight.take(look(2, 2_000, Some(End::Off)));
         sight.take(look(2, 2_500, None));
@@ -334,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_counts_on_a_node_whose_watchdog_is_slower_than_msgwait() {
+    fn rejects_msgwait_below_twice_the_watchdog_timeout() {
         let mut sight = sight(1);
         let seen = sight.disks(Mono(1_100));
         let why = obeys(&seen, 6_000).expect_err("twice 6 s is more than 10 s");
@@ -343,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_in_a_slot_is_answered() {
+    fn handles_each_slot_message() {
         let said = |message, is_older| {
             let from = "h1".to_owned();
             answer(&Mailbox { message, from }, is_older)

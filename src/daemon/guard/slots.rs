@@ -1,5 +1,5 @@
-//! Reads this node's slots, with a thread for each disk: one that hangs keeps nobody else waiting, least of all who feeds the
-//! watchdog.
+//! Polls this node's SBD slots with one thread per disk, so that a hung disk blocks neither the
+//! other disks nor the watchdog keepalives.
 
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
@@ -13,23 +13,23 @@ use crate::clock::Mono;
 use crate::files;
 use crate::sbd::{self, Disk, Error, Message};
 
-/// Where a node takes orders from.
+/// The SBD slots that a node polls for poison pills.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Slots {
-    /// The disks; none for a node that has none.
+    /// The shared disks; empty if the node has none.
     pub devices: Vec<PathBuf>,
-    /// The node as its slots name it.
+    /// The node name in the slots.
     pub node: String,
-    /// Here it keeps a mark for each disk that it has read since the machine was started.
+    /// Directory with a marker file for each disk that has been read since boot.
     pub marks: PathBuf,
 }
 
-/// Before a disk that failed is tried again.
+/// Delay before a failed disk is retried.
 const AGAIN: Duration = Duration::from_secs(1);
-/// The kernel draws a new one at each boot.
+/// A random ID that the kernel generates at each boot.
 const BOOT: &str = "/proc/sys/kernel/random/boot_id";
 
-/// What the threads have found.
+/// Receives the results of the polling threads.
 pub(super) struct Watchers {
     looks: Receiver<Look>,
     bell: UnixStream,
@@ -57,19 +57,19 @@ impl Watchers {
         Ok(Self { looks, bell })
     }
 
-    /// Becomes readable when an order has arrived.
+    /// Returns a descriptor that becomes readable when a poison pill arrives.
     pub(super) fn bell(&self) -> BorrowedFd<'_> {
         self.bell.as_fd()
     }
 
     pub(super) fn looks(&mut self) -> impl Iterator<Item = Look> {
-        // It has rung, or it has not.
+        // Drain the wake-up socket, which may be empty.
         let _ = self.bell.read(&mut [0; 64]);
         self.looks.try_iter()
     }
 }
 
-/// Whether an earlier guard has read one of the slots since the machine was started.
+/// Whether an earlier guard has read one of the slots since boot.
 pub(super) fn were_read(slots: &Slots) -> bool {
     let marks = std::fs::read_dir(&slots.marks)
         .into_iter()
@@ -88,7 +88,7 @@ pub(super) fn watchdog_ms(slots: &Slots) -> u64 {
     u64::from(timeouts.min().unwrap_or(0)) * 1_000
 }
 
-/// How the marks are called, before the name of the disk.
+/// File name prefix of the markers, followed by the disk's UUID.
 const MARK: &str = "sbd-";
 
 fn is_of_this_boot(mark: &Path) -> bool {
@@ -105,7 +105,7 @@ struct Watcher {
 }
 
 impl Watcher {
-    /// Never ends, but with the guard.
+    /// Runs until the guard exits.
     fn run(mut self) {
         let mut said = None;
         loop {
@@ -120,7 +120,7 @@ impl Watcher {
         }
     }
 
-    /// Looks at the slot until that fails.
+    /// Polls the slot until an error occurs.
     fn watch(&mut self, said: &mut Option<String>) -> Result<std::convert::Infallible, Error> {
         let node = self.slots.node.clone();
         let mut disk = Disk::open(&self.path, true)?;
@@ -169,10 +169,10 @@ impl Watcher {
     fn say(&mut self, began: Mono, found: Result<Found, String>) {
         let is_urgent = found.as_ref().is_ok_and(|found| found.end.is_some());
         let disk = self.disk;
-        // Who would read it is gone with the process.
+        // The receiver is gone only when the process is exiting.
         let _ = self.tell.send(Look { disk, began, found });
         if is_urgent {
-            // A bell that is full has rung.
+            // If the socket is full, a wake-up is already pending.
             let _ = self.ring.write(&[1]);
         }
     }
@@ -195,7 +195,8 @@ mod tests {
         panic!("{what} did not happen within 10 s");
     }
 
-    /// A node with a file for a watchdog and one for a shared disk, whose guard never ends: a thread that is left.
+    /// Sets up a node with files as its watchdog and shared disk. Its guard never exits, so the
+    /// thread is leaked.
     fn guarded(dir: &Path) -> (Wanted, Disk) {
         let path = dir.join("disk");
         std::fs::write(&path, vec![0; 1 << 20]).expect("ours");
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_ends_the_machine_and_one_from_before_its_start_does_not() {
+    fn poison_pill_fences_the_node_unless_it_predates_the_boot() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let (wanted, mut disk) = guarded(dir.path());
         let slot = disk.slot_of("h1").expect("there is room");
@@ -256,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn without_its_disk_a_node_goes_on_as_long_as_it_is_heard() {
+    fn node_without_its_disk_survives_while_a_majority_hears_it() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let (wanted, _) = guarded(dir.path());
         let mut feeder = start(dir.path(), &wanted);
@@ -282,7 +283,7 @@ mod tests {
         assert!(!obeys(&feeder), "its peers know that it reads nothing");
         let before = fed();
         until("food", || fed() != before || feeder.watchdog().is_none());
-        // Its lease lasts, but nobody hears it any more.
+        // The lease is still valid, but no majority hears from the node.
         until("the end of food", || !is_fed());
         assert!(!fed().contains("closed"), "{}", fed());
     }

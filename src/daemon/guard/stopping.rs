@@ -16,13 +16,13 @@ use crate::executor::{self, Invocation};
 use crate::process::{self, ControlGroup};
 use crate::terms::{OcfExit, RscId, Verb};
 
-/// The watchdog is not fed while addresses are being removed.
+/// Timeout for removing an address. The watchdog gets no keepalives meanwhile.
 const ADDRESS_TIMEOUT_MS: u64 = 1_000;
 
 /// These agents still run notify scripts after their stop.
 const LINGERING: [&str; 2] = ["vrrp", "VirtualServer"];
 
-/// What the thread that runs agents tells the real-time thread.
+/// A report from the agent thread to the real-time thread.
 pub(super) enum Progress {
     /// This resource needs no kill.
     Done(RscId),
@@ -77,7 +77,7 @@ pub(super) fn carry_out(place: &Place, register: &Path, job: &Job, progress: &Se
         progress,
     };
     let stopped = if job.replaces_daemon {
-        // A start that goes on unseen could end after its stop.
+        // A start that keeps running unobserved could finish after its stop.
         let killed = process::kill_leftovers(register);
         tracing::error!(
             "the daemon did not stop {} resources in time: killed it and {killed} of its agents, and stopping them",
@@ -152,7 +152,7 @@ impl Stopper<'_> {
         };
         let is_lingering = LINGERING.contains(&task.call.agent.kind.as_str());
         let is_done = match is_clean {
-            // Once more, should a start have only begun.
+            // Stop again, in case a start had only just begun.
             true if is_lingering => self.call(task, Verb::Stop, task.call.timeout_ms).await,
             true => true,
             false => self.by_force(task).await,
@@ -166,7 +166,7 @@ impl Stopper<'_> {
         is_done
     }
 
-    /// Kills the resource, then lets its agent clean up and say whether that was all.
+    /// Kills the resource, then runs its agent's stop to clean up and confirm the result.
     async fn by_force(&self, task: &Task) -> bool {
         if systemd::is_unit(&task.call.agent) {
             self.call(task, systemd::KILL.into(), task.call.timeout_ms)
@@ -219,7 +219,8 @@ mod tests {
     use crate::rpc::Paths;
     use crate::terms::{AgentName, NodeName};
 
-    /// Its start leaves a process that no stop ends, and with `hang=1` its stop waits for that process.
+    /// An agent whose start leaves a process that its stop does not kill. With `hang=1`, the stop
+    /// waits for that process.
     const AGENT: &str = r#"#!/bin/sh
 pid="$HA_RSCTMP/$OCF_RESOURCE_INSTANCE.pid"
 case $1 in
@@ -293,7 +294,7 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
             stat.is_ok_and(|stat| !stat.contains(") Z"))
         }
 
-        /// The agent calls that ended, in their order.
+        /// Stops the tasks and returns the completed agent calls in order.
         fn stop(&self, tasks: Vec<Task>) -> Vec<String> {
             let (progress, reports) = std::sync::mpsc::channel();
             let names: Vec<RscId> = tasks.iter().map(|task| task.call.rsc.clone()).collect();
@@ -323,7 +324,7 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
     }
 
     #[test]
-    fn the_guard_ends_what_a_stop_does_not_find() {
+    fn guard_kills_processes_that_a_stop_leaves_behind() {
         let node = Node::new();
         assert_eq!(node.stop(vec![node.started("quick", &[])]), ["stop quick"]);
     }

@@ -1,4 +1,4 @@
-//! What the guard knows, and when it acts. Pure.
+//! The guard's state machine, which decides when to intervene. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +10,14 @@ use crate::node::stop_rules::KILL_MS;
 use crate::seeded::{Bug, seeded};
 use crate::terms::RscId;
 
-/// A daemon that says nothing for so long, in milliseconds, does not stop anything by itself.
+/// A daemon that sends nothing for this many milliseconds is assumed unable to stop resources
+/// itself.
 const SILENCE_MS: u64 = 250;
 
-/// A guard with nothing to stop and nobody who feeds it ends after this time, in milliseconds.
+/// A guard with no resources and no daemon exits after this many milliseconds.
 const IDLE_MS: u64 = 60_000;
 
-/// The guard's picture of its node.
+/// The guard's view of its node.
 #[derive(Debug, Default)]
 pub(in crate::daemon) struct Watch {
     pub(in crate::daemon) pid: Option<i32>,
@@ -24,7 +25,7 @@ pub(in crate::daemon) struct Watch {
     stop_by: Mono,
     fed_at: Mono,
     keep: bool,
-    /// When a majority heard this node last.
+    /// When a majority last heard from this node.
     pub(in crate::daemon) heard: Mono,
     may_run: BTreeMap<RscId, StopCall>,
     promoted: BTreeSet<RscId>,
@@ -41,20 +42,20 @@ pub(in crate::daemon) struct Task {
     pub(in crate::daemon) call: StopCall,
     /// The timeout of its demotion, if it may be promoted.
     pub(in crate::daemon) demote_ms: Option<u64>,
-    /// False if it goes on unpromoted.
+    /// False if the resource is only demoted and keeps running.
     pub(in crate::daemon) stops: bool,
-    /// Tasks that end before it begins.
+    /// Tasks that must finish before this one begins.
     pub(in crate::daemon) after: BTreeSet<RscId>,
     /// When it is killed; none below cluster level 3.
     pub(in crate::daemon) kill_at: Option<Mono>,
 }
 
-/// What the guard does now.
+/// The guard's next action.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::daemon) enum Verdict {
-    /// Look again then.
+    /// Check again at this time.
     Wait(Mono),
-    /// The daemon is not doing it: stop everything.
+    /// The daemon is not stopping the resources in time: stop them all.
     Act,
     /// The short lease has lapsed and the daemon has not removed its addresses: remove them, and carry on.
     RemoveAddresses,
@@ -70,7 +71,7 @@ impl Watch {
         }
     }
 
-    /// Takes what the daemon says; true when it has left in good order.
+    /// Processes a message from the daemon. Returns true if the daemon has signed off cleanly.
     pub(in crate::daemon) fn hear(&mut self, now: Mono, word: Word) -> bool {
         if !matches!(word, Word::Renewed(..)) {
             self.fed_at = now;
@@ -108,7 +109,7 @@ impl Watch {
         self.keep = lease.keep;
         self.is_daemon_new = lease.until == 0;
         self.heard = self.heard.max(Mono(lease.heard));
-        // A restarted daemon has no lease yet; what the one before it held still counts.
+        // A restarted daemon has no lease yet; its predecessor's lease still applies.
         let longer = u64::from(seeded(Bug::GuardTrustsLonger)) * 5_000;
         self.lease_until = self.lease_until.max(Mono(lease.until + longer));
         self.stop_by = self.stop_by.max(Mono(lease.stop_by + longer));
@@ -126,7 +127,7 @@ impl Watch {
             return wait(self.lease_until);
         }
         if self.may_run.is_empty() {
-            // Nothing runs here: only a daemon that is gone for good ends the watch.
+            // Nothing is running, so exit only once the daemon has been gone for a long time.
             return if now < self.stop_by.plus(IDLE_MS) || now < self.fed_at.plus(IDLE_MS) {
                 Verdict::Wait(now.plus(1_000))
             } else {
@@ -153,7 +154,8 @@ impl Watch {
         }
     }
 
-    /// Whether the watchdog is fed: while the lease lasts, or nothing runs that must end with it.
+    /// Whether the watchdog may get keepalives: the lease is valid, or no running resource depends
+    /// on it.
     pub(in crate::daemon) fn may_feed(&self, now: Mono) -> bool {
         let is_idle =
             || self.bound().next().is_none() && !self.plan.values().any(|step| step.is_incoming);
@@ -189,7 +191,7 @@ impl Watch {
         (!self.keep && self.heard != Mono(0)).then(|| self.heard.plus(after_ms))
     }
 
-    /// The earliest such moment.
+    /// Returns the earliest time at which an address is removed by force.
     pub(in crate::daemon) fn addresses_due(&self) -> Option<Mono> {
         // Most plans have no such address, and this runs for every message.
         self.plan
@@ -200,7 +202,8 @@ impl Watch {
             .min()
     }
 
-    /// The tasks for [`Verdict::RemoveAddresses`]. The addresses stay guarded: a start may be under way.
+    /// The tasks for [`Verdict::RemoveAddresses`]. The addresses stay guarded: a start may be in
+    /// progress.
     pub(in crate::daemon) fn take_addresses(&mut self) -> Vec<Task> {
         self.removed_after = self.heard;
         let short = self
@@ -279,7 +282,7 @@ impl Watch {
         steps.chain(promoted).chain(running).collect()
     }
 
-    /// What may run here.
+    /// Returns the stop calls of all resources that may be running.
     pub(in crate::daemon) fn stops(&self) -> Vec<StopCall> {
         self.may_run.values().cloned().collect()
     }

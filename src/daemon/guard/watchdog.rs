@@ -1,7 +1,8 @@
-//! The watchdog of the machine, fed by the guard: it resets the machine when nobody feeds it for its timeout.
+//! The machine's watchdog. The guard sends it keepalives; if none arrives within the timeout, it
+//! resets the machine.
 //!
 //! With `SYSTOLE_TEST_WATCHDOG_FILE=1` a regular file may stand in for the device. It records the
-//! last keepalive and the timeout, and the test plays the hardware.
+//! last keepalive and the timeout, and the test emulates the hardware.
 
 use std::fs::File;
 use std::io::{Seek, Write};
@@ -25,45 +26,45 @@ use crate::terms::{Disks, NodeName, span};
 /// Set to `1`, this environment variable allows a regular file as the watchdog.
 const TEST_FILE_VARIABLE: &str = "SYSTOLE_TEST_WATCHDOG_FILE";
 
-/// Which watchdog this node has, as its configuration says.
+/// This node's watchdog configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Wanted {
     /// `/dev/watchdog`, `/dev/watchdog1`, or a file that stands in for one.
     pub device: PathBuf,
-    /// It resets the machine when it was not fed for so long.
+    /// Time without a keepalive after which the machine is reset.
     pub timeout_ms: u64,
-    /// Shared disks from which this node takes orders.
+    /// The SBD slots that this node polls for poison pills.
     pub slots: Slots,
 }
 
-/// A watchdog as its guard sees it.
+/// The watchdog status that the guard reports.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dog {
-    /// Its device.
+    /// Device path.
     pub device: String,
-    /// What the driver calls it.
+    /// The identity string of the driver.
     pub identity: String,
-    /// Time without food after which it resets the machine; 0 when it is not armed.
+    /// Time without a keepalive after which the machine is reset; 0 if the watchdog is not armed.
     pub timeout_ms: u64,
-    /// Times that it was fed after more than half of that.
+    /// Number of keepalives sent after more than half of the timeout.
     pub near_misses: u64,
-    /// Longest time between two feeds.
+    /// Longest interval between two keepalives.
     pub longest_gap_ms: u64,
-    /// Why it is not armed.
+    /// Why the watchdog is not armed.
     pub why: Option<String>,
     /// A regular file stands in for the device.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_test_file: bool,
-    /// Shared disks from which this node takes orders.
+    /// The shared disks that this node polls for poison pills.
     #[serde(default)]
     pub disks: Vec<SharedDisk>,
 }
 
 impl Dog {
-    /// The disks on which this node obeys its slot.
+    /// Returns the disks through which this node can be fenced.
     ///
     /// # Errors
-    /// Says why it does not.
+    /// The reason why it cannot be fenced through them.
     pub fn obeys(&self) -> Result<Disks, String> {
         obeys(&self.disks, self.timeout_ms)
     }
@@ -83,10 +84,10 @@ enum Device {
     File(File),
 }
 
-/// A watchdog at work.
+/// An open watchdog.
 pub(super) struct Watchdog {
     device: Option<Device>,
-    /// Nobody can disarm it: the driver was loaded with `nowayout`.
+    /// Whether it cannot be disarmed because the driver was loaded with `nowayout`.
     is_endless: bool,
     dog: Dog,
     fed_at: Mono,
@@ -94,12 +95,13 @@ pub(super) struct Watchdog {
     sysrq: Option<Sysrq>,
     sight: Sight,
     watchers: Option<Watchers>,
-    /// This machine was told to end: nobody feeds the watchdog any more, and nobody disarms it.
+    /// Whether the machine is self-fencing. The watchdog then gets no keepalives and is not
+    /// disarmed.
     ends: bool,
 }
 
 impl Watchdog {
-    /// Arms it. One that cannot be armed says why, and protects nobody.
+    /// Arms the watchdog. On failure the reason is recorded, and the node is unprotected.
     pub(super) fn arm(wanted: &Wanted, now: Mono) -> Self {
         let mut dog = Dog {
             device: wanted.device.display().to_string(),
@@ -157,7 +159,7 @@ impl Watchdog {
                     "{device} can't be disarmed (nowayout), so this guard feeds it as long as the machine is up, also without a daemon"
                 );
             }
-            // The kernel's own is a timer of the very machine that has to be reset.
+            // The software watchdog is a timer in the same kernel that it has to reset.
             if identity.to_ascii_lowercase().contains("software watchdog") {
                 tracing::warn!(
                     "{device} is a software watchdog: it does not help when the kernel hangs"
@@ -168,17 +170,17 @@ impl Watchdog {
         watchdog
     }
 
-    /// Whether somebody has to feed it for as long as the machine is up.
+    /// Whether the watchdog needs keepalives for as long as the machine is up.
     pub(super) fn is_endless(&self) -> bool {
         self.is_endless
     }
 
-    /// Whether this machine was told to end.
+    /// Whether the machine is self-fencing.
     pub(super) fn ends(&self) -> bool {
         self.ends
     }
 
-    /// It, and the disks, as they are now.
+    /// Returns the current status of the watchdog and the disks.
     pub(super) fn state(&mut self, now: Mono) -> Dog {
         Dog {
             disks: self.sight.disks(now),
@@ -186,12 +188,12 @@ impl Watchdog {
         }
     }
 
-    /// Becomes readable when an order has arrived.
+    /// Returns a descriptor that becomes readable when a poison pill arrives.
     pub(super) fn bell(&self) -> Option<BorrowedFd<'_>> {
         self.watchers.as_ref().map(Watchers::bell)
     }
 
-    /// Takes what was found on the disks, and ends the machine if that was the order.
+    /// Processes the poll results of the disks, and self-fences on a poison pill.
     pub(super) fn look(&mut self, now: Mono) {
         let Some(watchers) = &mut self.watchers else {
             return;
@@ -207,7 +209,8 @@ impl Watchdog {
         }
     }
 
-    /// Ends the machine, as the watchdog would if nobody fed it any more. Without one nobody counts on that.
+    /// Resets the machine, as an expired watchdog would. Does nothing without a watchdog, since
+    /// peers do not expect a reset then.
     pub(super) fn reset(&mut self, now: Mono) {
         if self.device.is_some() && !self.ends {
             self.ends = true;
@@ -218,7 +221,7 @@ impl Watchdog {
 
     fn end_machine(&mut self, now: Mono, how: End) {
         match &mut self.device {
-            // Its time is over now: whoever plays the hardware ends the host.
+            // Expire the timeout, so that the test that emulates the hardware kills the host.
             Some(Device::File(file)) => {
                 let text = format!("timeout_ms=0 fed_at={} {how:?}\n", now.0);
                 if let Err(e) = replace(file, &text) {
@@ -245,23 +248,23 @@ impl Watchdog {
         }
     }
 
-    /// The daemon has left in good order.
+    /// Records a clean daemon shutdown.
     pub(super) fn dismiss(&mut self) {
         self.sight.dismiss();
     }
 
-    /// Whether orders that this machine could not read are out of the question.
+    /// Whether the machine is not self-fencing and cannot have missed a poison pill.
     pub(super) fn may_go_on(&self, now: Mono, heard: Mono) -> bool {
         !self.ends && self.sight.may_go_on(now, heard)
     }
 
-    /// When it is to be fed next; none if it is not armed.
+    /// Returns when the next keepalive is due, or `None` if the watchdog is not armed.
     pub(super) fn hungry_at(&self) -> Option<Mono> {
         self.device.as_ref()?;
         Some(self.fed_at.plus((self.dog.timeout_ms / 4).min(1_000)))
     }
 
-    /// Feeds it if it is time.
+    /// Sends a keepalive if one is due.
     pub(super) fn feed_if_hungry(&mut self, now: Mono) {
         if self.hungry_at().is_some_and(|at| now >= at) {
             self.feed(now);
@@ -294,7 +297,7 @@ impl Watchdog {
         }
     }
 
-    /// Disarms it: nothing is left on this node that it would have to end.
+    /// Disarms the watchdog, once no resources are left on this node.
     pub(super) fn close(mut self) {
         let closed = match &mut self.device {
             None => Ok(()),
@@ -340,7 +343,7 @@ fn open(kind: Kind, wanted: &Wanted, dog: &mut Dog) -> Result<Device, String> {
     }
     let seconds = dog.timeout_ms.div_ceil(1_000).max(1);
     let set = device.set_timeout(i32::try_from(seconds).unwrap_or(i32::MAX));
-    // A driver that cannot be set says what it has.
+    // If the timeout cannot be set, use the driver's own.
     match set.or_else(|_| device.get_timeout()) {
         Ok(seconds) if seconds > 0 => {
             dog.timeout_ms = u64::from(seconds.unsigned_abs()) * 1_000;
@@ -349,14 +352,14 @@ fn open(kind: Kind, wanted: &Wanted, dog: &mut Dog) -> Result<Device, String> {
             Ok(Device::Kernel(device))
         }
         other => {
-            // It was armed by being opened, and nobody would feed it.
+            // Opening the device armed it, and it would get no keepalives.
             let _ = device.magic_close();
             Err(format!("its timeout is not known: {other:?}"))
         }
     }
 }
 
-/// What a kernel says of a device; a file beside a stand-in says it of that.
+/// Whether `nowayout` is set: from sysfs for a device, or from a marker file next to a test file.
 fn is_endless(kind: Kind, device: &Path) -> bool {
     let Kind::Kernel(id) = kind else {
         return device.with_extension("nowayout").exists();
@@ -381,7 +384,7 @@ fn classify(path: &Path, allows_file: bool) -> Result<Kind, String> {
     }
 }
 
-/// `/dev/watchdog`: no number. `/dev/watchdog3`: 3.
+/// Parses the device number: none for `/dev/watchdog`, 3 for `/dev/watchdog3`.
 fn kernel_id(path: &Path) -> Option<Option<u8>> {
     let rest = path.to_str()?.strip_prefix("/dev/watchdog")?;
     if rest.is_empty() {
@@ -404,7 +407,7 @@ fn replace(file: &mut File, text: &str) -> std::io::Result<()> {
     file.set_len(text.len() as u64)
 }
 
-/// What the daemon knows of its watchdog: its guard has it.
+/// The daemon's cached copy of the watchdog status, polled from the guard.
 #[derive(Debug, Default)]
 pub struct Look {
     configured: bool,
@@ -413,11 +416,11 @@ pub struct Look {
     warned: Option<String>,
 }
 
-/// Between two looks, in milliseconds.
+/// Poll interval, in milliseconds.
 const LOOK_MS: u64 = 2_000;
 
 impl Look {
-    /// For a node whose configuration names a watchdog, or does not.
+    /// `configured` is whether the node configuration specifies a watchdog.
     pub fn new(configured: bool) -> Self {
         Self {
             configured,
@@ -425,7 +428,7 @@ impl Look {
         }
     }
 
-    /// Asks the guard now and then; true when its answer is another one.
+    /// Polls the guard if that is due. Returns true if the status changed.
     pub fn look(&mut self, now: Mono, feeder: &Mutex<Feeder>) -> bool {
         let due = self.looked_at.is_none_or(|at| now.since(at) >= LOOK_MS);
         if !self.configured || !due {
@@ -438,23 +441,24 @@ impl Look {
         changed
     }
 
-    /// The time after which it resets this machine; 0 when nothing would.
+    /// Returns the watchdog timeout, or 0 if no watchdog is armed.
     pub fn armed_ms(&self) -> u64 {
         self.dog.as_ref().map_or(0, |dog| dog.timeout_ms)
     }
 
-    /// The shared disks on which this node obeys its slot.
+    /// Returns the shared disks through which this node can be fenced.
     pub fn disks(&self) -> Disks {
         let obeyed = self.dog.as_ref().and_then(|dog| dog.obeys().ok());
         obeyed.unwrap_or(Disks::NONE)
     }
 
-    /// As its guard sees it.
+    /// Returns the status that the guard last reported.
     pub fn state(&self) -> Option<Dog> {
         self.dog.clone()
     }
 
-    /// Warns, once, of a cluster that counts on a watchdog which this node does not have. // rules/cluster §16.9
+    /// Warns once if `stonith-watchdog-timeout` does not fit this node's watchdog.
+    /// // rules/cluster §16.9
     pub fn compare(&mut self, cib: &Cib, name: &NodeName) {
         let own_ms = self.armed_ms();
         let text = options::value(cib, "stonith-watchdog-timeout").unwrap_or_default();
@@ -486,7 +490,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn devices_and_stand_ins() {
+    fn parses_watchdog_device_numbers() {
         assert_eq!(kernel_id(Path::new("/dev/watchdog")), Some(None));
         assert_eq!(kernel_id(Path::new("/dev/watchdog1")), Some(Some(1)));
         assert_eq!(kernel_id(Path::new("/dev/watchdogs")), None);
@@ -494,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_feed_is_counted_and_a_clean_end_disarms() {
+    fn counts_late_keepalives_and_disarms_on_clean_exit() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let wanted = Wanted {
             device: dir.path().join("dog"),

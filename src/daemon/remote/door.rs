@@ -1,65 +1,67 @@
-//! Whom a remote node obeys, and what it still has to tell. Pure.
+//! A remote node's state machine: which connection it accepts commands from, and which reports are
+//! unacknowledged. Pure.
 //!
-//! It obeys one connection: that of the newest order. A member that was deposed may still hold an older one, or get to make
-//! one late; it is told by whom it was replaced, and hung up on. The stamp is on disk before it is obeyed, so that a restart
-//! of this daemon lets nobody in who was shut out.
+//! Only the connection with the highest stamp is accepted. A deposed member may still hold an older
+//! connection, or open one late; it is sent the newer stamp and disconnected. The stamp is
+//! persisted before it takes effect, so a restart never readmits a rejected member.
 //!
-//! What the executor reports is told again and again until it is known to be written. An operation whose pending entry nobody
-//! confirms any more does not begin: the line over which it was ordered is gone, and whoever asks next decides anew.
+//! Executor reports are resent until they are known to be written. An operation does not start if
+//! its pending entry can no longer be confirmed: the connection that requested it is gone, and the
+//! cluster decides again after reconnecting.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use crate::executor::{self, Report};
 use crate::rpc::{AdminAnswer, FromRemote, Stamp, ToRemote};
 
-/// Counts lines.
+/// Sequence number of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LineId(pub(super) u64);
 
-/// What happened.
+/// An input to the state machine.
 #[derive(Debug, Clone)]
 pub(super) enum Event {
-    /// A member says something.
+    /// A message from a member.
     Said(LineId, ToRemote),
-    /// A line broke.
+    /// A connection was lost.
     Closed(LineId),
-    /// The executor reports.
+    /// Reports from the executor.
     Reported(Vec<Report>),
-    /// This daemon is told to end.
+    /// Shutdown was requested.
     Stop,
 }
 
-/// What follows, in this order.
+/// An output of the state machine. Effects are performed in order.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Effect {
-    /// On disk before anything else: nobody with a smaller stamp is obeyed any more.
+    /// Persist this stamp before anything else. Lower stamps are rejected from now on.
     Keep(Stamp),
-    /// Tell a member.
+    /// Send a message to a member.
     Say(LineId, FromRemote),
-    /// Hang up.
+    /// Close a connection.
     Close(LineId),
-    /// Tell the executor.
+    /// Send an event to the executor.
     Executor(executor::Event),
-    /// Have this file for containers that are started here.
+    /// Write the key file for containers started on this node.
     Authkey(String),
-    /// Believe these authorities, and no others.
+    /// Trust exactly these CAs.
     Trust(Vec<String>),
-    /// Draw a new key, and ask over this line to have it signed.
+    /// Generate a new key and request a certificate over this connection.
     Renew(LineId),
-    /// Use this certificate for it, and say so over this line.
+    /// Install this certificate for the new key and confirm it over this connection.
     Certificate(LineId, String),
-    /// A tool's answer.
+    /// The response to a client's request.
     Answered(u64, Box<AdminAnswer>),
-    /// From now on questions of tools go over this line; over none.
+    /// Forward client requests over this connection from now on, or over none.
     Line(Option<LineId>),
-    /// The daemon may end.
+    /// The daemon may exit.
     End,
 }
 
-/// Batches of reports that are kept for a member that is not there. What is dropped is said again in `Tell`.
+/// Maximum number of report batches buffered while disconnected. Dropped state is resent on `Tell`.
 const KEPT: usize = 4096;
 
-/// The door of a remote node.
+/// The connection state machine of a remote node.
 #[derive(Debug)]
 pub(super) struct Door {
     life: u64,
@@ -73,7 +75,7 @@ pub(super) struct Door {
 }
 
 impl Door {
-    /// `stamp` is the greatest one that was ever obeyed here.
+    /// `stamp` is the highest stamp ever accepted on this node.
     pub(super) fn new(life: u64, stamp: Option<Stamp>) -> Self {
         Self {
             life,
@@ -86,7 +88,7 @@ impl Door {
         }
     }
 
-    /// Takes one event; what follows is appended to `effects`.
+    /// Handles one event and appends the resulting effects to `effects`.
     pub(super) fn step(&mut self, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Said(
@@ -104,7 +106,7 @@ impl Door {
                     effects.push(Effect::Executor(executor::Event::TermSeen(term)));
                 }
             }
-            // Whoever has not been let in says nothing.
+            // Ignore messages on any connection but the accepted one.
             Event::Said(line, _) if self.line != Some(line) => {}
             Event::Said(line, word) => self.said(line, word, effects),
             Event::Closed(line) if self.line == Some(line) => self.closed(effects),
@@ -115,7 +117,7 @@ impl Door {
                     self.stopping = true;
                     effects.push(Effect::Say(line, FromRemote::Leaving));
                 }
-                // Nobody could move away what runs here.
+                // Without a connection the cluster cannot move resources away.
                 None => effects.push(Effect::End),
             },
         }
@@ -139,7 +141,7 @@ impl Door {
         self.line = Some(line);
         let life = self.life;
         effects.push(Effect::Say(line, FromRemote::Welcome { life }));
-        // One word, however much has gathered: a line takes only so many at once.
+        // Send the whole backlog as one message, because the connection's queue is bounded.
         if let Some((number, _)) = self.untold.back() {
             let all = self.untold.iter().flat_map(|(_, reports)| reports.clone());
             let again = FromRemote::Reports(*number, all.collect());
@@ -247,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_order_makes_no_connection_even_after_a_restart() {
+    fn rejects_older_stamp_even_after_a_restart() {
         let mut door = Door::new(7, Some(stamp(5)));
         let (line, by) = (LineId(1), stamp(5));
         let refused = [
@@ -255,13 +257,13 @@ mod tests {
             Effect::Close(line),
         ];
         assert_eq!(step(&mut door, hello(1, 4)), refused);
-        // What it says all the same is not heard.
+        // Further messages on that connection are ignored.
         let order = Event::Said(line, ToRemote::Tell);
         assert_eq!(step(&mut door, order), []);
     }
 
     #[test]
-    fn a_newer_connection_ends_the_one_before_and_its_unconfirmed_operations() {
+    fn newer_connection_replaces_the_old_one_and_cancels_unconfirmed_operations() {
         let mut door = Door::new(7, None);
         let effects = step(&mut door, hello(1, 1));
         assert_eq!(effects[0], Effect::Keep(stamp(1)), "before it is obeyed");
@@ -273,7 +275,7 @@ mod tests {
         assert_eq!(effects[1], Effect::Say(LineId(1), replaced));
         let lost = Effect::Executor(executor::Event::PendingLost(42));
         assert!(effects.contains(&lost), "{effects:?}");
-        // And it is told again, to the one that counts now.
+        // The report is resent on the new connection.
         let again = |e: &Effect| matches!(e, Effect::Say(LineId(2), FromRemote::Reports(1, reports)) if reports.len() == 1);
         assert!(effects.iter().any(again), "{effects:?}");
         let late = Event::Said(LineId(1), ToRemote::Pending(42, true));
@@ -281,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_told_no_more() {
+    fn acknowledged_reports_are_not_resent() {
         let mut door = Door::new(7, None);
         for (id, rc) in [("a_start_0", 0), ("b_start_0", 0), ("c_start_0", 0)] {
             let report = crate::node::reports::result_for_tests(id, rc);
@@ -303,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn who_wants_to_leave_waits_until_it_is_let_go() {
+    fn shutdown_waits_for_the_cluster_to_allow_it() {
         let mut door = Door::new(7, None);
         assert_eq!(step(&mut door, Event::Stop), [Effect::End], "nobody to ask");
         step(&mut door, hello(1, 1));

@@ -1,11 +1,12 @@
-//! The first process of a container. Whoever is that has a duty that nobody else has: processes whose parents are gone become
-//! its children, and stay in the table until it takes note of their ends. The remote node itself must not do that, or it would
-//! take the ends of agents away from whom waits for them. So it runs as a child, and this process does nothing but bury, pass
-//! signals on, and end as the child does.
+//! PID 1 of a container. Orphaned processes become its children and remain zombies until it reaps
+//! them. The remote node must not do that itself, or it would steal the exit statuses of its
+//! agents. It therefore runs as a child, and this process only reaps, forwards signals, and exits
+//! with the child's status.
 //!
-//! When somebody stops the container (`podman stop`), the cluster is not asked for leave: it would want to be connected again,
-//! and the container has ended. It ends at once, is missed at once, and a new one is started. With this process everything here
-//! is killed, so services are first asked to end, as a machine does that is switched off.
+//! When the container is stopped (`podman stop`), the remote node does not request a graceful
+//! shutdown: the cluster would try to reconnect to a container that no longer exists. It exits
+//! immediately, so that the cluster detects the loss and starts a new one. The exit of PID 1 kills
+//! every process, so services first get SIGTERM, as in a system shutdown.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -18,21 +19,22 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::daemon::log::LOG_FILE;
 
-/// Says to the remote node that it is the child of a container's first process.
+/// Environment variable that marks the remote node as the child of a container's PID 1.
 const CONTAINED: &str = "SYSTOLE_CONTAINED";
-/// For so long services may take to end. Container engines wait 10 s.
+/// How long services get to exit. Container engines wait 10 s.
 const LAST: Duration = Duration::from_secs(6);
 
-/// Whether this remote node ends with its container.
+/// Whether this remote node runs under a container's PID 1.
 pub(super) fn is_contained() -> bool {
     std::env::var_os(CONTAINED).is_some()
 }
 
-/// Where a container writes its log, too: a bundle has that directory on its host, where the log outlives the container and is
-/// rotated by the rule that comes with Pacemaker.
+/// Default log file in a container. A bundle mounts this directory from its host, where the log
+/// outlives the container and Pacemaker's logrotate rule applies.
 const LOG: &str = "/var/log/pacemaker.log";
 
-/// Runs this program again and looks after it, if this is the first process: the exit status of that. None otherwise.
+/// If this is PID 1, runs this binary as a child, supervises it and returns its exit status.
+/// Otherwise returns `None`.
 pub(super) fn look_after() -> Option<u8> {
     if !getpid().is_init() {
         return None;
@@ -52,7 +54,7 @@ pub(super) fn look_after() -> Option<u8> {
 }
 
 async fn serve() -> std::io::Result<u8> {
-    // Before there is a child, so that its end is not missed.
+    // Register before spawning, so that the child's exit is not missed.
     let mut ends = signal(SignalKind::child())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -60,7 +62,7 @@ async fn serve() -> std::io::Result<u8> {
     let mut words = std::env::args_os();
     #[expect(clippy::disallowed_methods, reason = "this is us again, not an agent")]
     let mut again = Command::new(std::env::current_exe()?);
-    // The name that it was called by says what it does.
+    // The binary dispatches on `argv[0]`.
     again.arg0(words.next().unwrap_or_default()).args(words);
     again.env(CONTAINED, "1");
     if std::env::var_os(LOG_FILE).is_none() {
@@ -72,7 +74,8 @@ async fn serve() -> std::io::Result<u8> {
         let passed = tokio::select! {
             _ = ends.recv() => {
                 if let Some(code) = bury(child) {
-                    // Of the first process's "group" are all others. Who takes longer is killed.
+                    // Process group 1 addresses all other processes. Those that outlast the timeout
+                    // are killed.
                     let _ = kill_process_group(Pid::INIT, Signal::TERM);
                     let _ = tokio::time::timeout(LAST, all_gone(&mut ends)).await;
                     return Ok(code);
@@ -83,12 +86,12 @@ async fn serve() -> std::io::Result<u8> {
             _ = interrupt.recv() => Signal::INT,
             _ = hangup.recv() => Signal::HUP,
         };
-        // One that is gone is heard of next.
+        // If the child has already exited, SIGCHLD arrives next.
         let _ = kill_process(child, passed);
     }
 }
 
-/// An error says that there are no children any more.
+/// Reaps children until `wait` fails, which means that none are left.
 async fn all_gone(ends: &mut tokio::signal::unix::Signal) {
     loop {
         match wait(WaitOptions::NOHANG) {
@@ -99,7 +102,7 @@ async fn all_gone(ends: &mut tokio::signal::unix::Signal) {
     }
 }
 
-/// Takes note of all that have ended; how the child did, if it is among them.
+/// Reaps all exited processes. Returns the exit code of `child` if it is among them.
 fn bury(child: Pid) -> Option<u8> {
     let mut code = None;
     while let Ok(Some((pid, status))) = wait(WaitOptions::NOHANG) {
@@ -110,7 +113,7 @@ fn bury(child: Pid) -> Option<u8> {
     code
 }
 
-/// As shells say it.
+/// Returns the exit code as a shell reports it (128 + signal).
 fn exit_code(status: WaitStatus) -> u8 {
     let signal = status.terminating_signal().map(|signal| 128 + signal);
     let code = status.exit_status().or(signal).unwrap_or(255);

@@ -1,13 +1,15 @@
-//! One connection, from its start to its stop. Pure: calls, writes and answers are effects, whose ends come back as events.
+//! State machine of one connection to a remote node, from start to stop. Pure: connects, writes and
+//! responses are effects, and their results return as events.
 //!
 //! ```text
 //!   Idle ──start──► Calling ──line──► Greeting ──welcome──► Entering ──written──► Up
-//!    ▲                │ ▲ (again, until the operation's time is over)              │
+//!    ▲                │ ▲ (retried until the operation times out)                  │
 //!    └──stop, loss────┴─┴──────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! A lost connection is a failed monitor, told at once; nothing here connects again by itself. Whether a remote node may be
-//! reached anew, from where, and whether it has to be fenced first, is the policy's decision.
+//! A lost connection is reported immediately as a failed monitor; it is never reconnected
+//! automatically. The policy engine decides whether to reconnect, from which node, and whether to
+//! fence first.
 
 use crate::clock::Mono;
 use crate::executor::{Outcome, RunId};
@@ -16,7 +18,7 @@ use crate::terms::{ExecStatus, OcfExit, Verb};
 
 use super::vocab::{Attempt, Effect, Event, Now, Target, Task};
 
-/// Between two attempts to connect, in milliseconds.
+/// Delay between connection attempts, in milliseconds.
 const AGAIN_MS: u64 = 500;
 
 /// The connection to one remote node.
@@ -31,18 +33,18 @@ pub(super) struct Machine {
 enum State {
     #[default]
     Idle,
-    /// It was up, and nobody ended it.
+    /// The connection was lost unexpectedly.
     Broken(String),
     Trying(Trying),
     Up(Up),
-    /// The remote node obeys another connection.
+    /// The remote node has accepted a newer connection.
     Taken {
         by: Stamp,
         moving: bool,
     },
 }
 
-/// A start under way.
+/// A start in progress.
 #[derive(Debug)]
 struct Trying {
     run: RunId,
@@ -51,7 +53,7 @@ struct Trying {
     stamp: Stamp,
     begun: Mono,
     until: Mono,
-    /// When it is tried again; none while something is under way.
+    /// When to retry; `None` while an attempt is in progress.
     again: Option<Mono>,
     why: String,
 }
@@ -60,7 +62,7 @@ struct Trying {
 struct Up {
     attempt: Attempt,
     stamp: Stamp,
-    /// It moves to another member: that it ends is no failure.
+    /// Whether the connection is migrating to another member, so that losing it is not a failure.
     moving: bool,
     pokes: Vec<Poke>,
 }
@@ -74,7 +76,7 @@ struct Poke {
 }
 
 impl Machine {
-    /// The line that is up, if one is.
+    /// Returns the established connection, if any.
     pub(super) fn up(&self) -> Option<Attempt> {
         match &self.state {
             State::Up(up) => Some(up.attempt),
@@ -91,7 +93,7 @@ impl Machine {
         }
     }
 
-    /// Takes one event; what follows is appended to `effects`.
+    /// Handles one event and appends the resulting effects to `effects`.
     pub(super) fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Task(task) => self.task(now, task, effects),
@@ -138,7 +140,7 @@ impl Machine {
                 };
                 effects.push(Effect::End(run, outcome));
             }
-            // What can be changed without a restart is the policy's to know.
+            // The policy engine decides which changes need a restart.
             Verb::Reload | Verb::ReloadAgent => effects.push(Effect::End(run, Outcome::done(0))),
             other => {
                 let why = format!("a connection to a remote node knows no action `{other}`");
@@ -196,7 +198,7 @@ impl Machine {
         effects.push(Effect::End(task.run, outcome));
     }
 
-    /// Whatever there is ends, because it was asked for.
+    /// Closes the connection or aborts the attempt, on request.
     fn hang_up(&mut self, effects: &mut Vec<Effect>) {
         match std::mem::take(&mut self.state) {
             State::Trying(it) => {
@@ -284,7 +286,7 @@ impl Machine {
 
     fn lost(&mut self, now: Now, attempt: Attempt, why: &str, effects: &mut Vec<Effect>) {
         match std::mem::take(&mut self.state) {
-            // It may have been restarted just now.
+            // Retry: the remote node may just have been restarted.
             State::Trying(it) if it.attempt == attempt => {
                 effects.push(Effect::HangUp(attempt));
                 self.state = State::Trying(it);
@@ -312,7 +314,7 @@ impl Machine {
         if up.attempt != attempt {
             return;
         }
-        // An answer to a later question answers the earlier ones.
+        // A response to a later ping also completes the earlier ones.
         let (answered, open) = std::mem::take(&mut up.pokes)
             .into_iter()
             .partition(|poke: &Poke| poke.number <= number);
@@ -390,7 +392,7 @@ mod tests {
         }
     }
 
-    /// A machine and what it did, one word an effect.
+    /// Test harness that renders each effect as a string.
     #[derive(Default)]
     struct Lab {
         machine: Machine,
@@ -426,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_is_tried_again_until_its_time_is_over() {
+    fn start_is_retried_until_it_times_out() {
         let mut lab = Lab::default();
         assert_eq!(lab.step(task(1, "start", false)), ["call 1"]);
         assert!(
@@ -435,7 +437,7 @@ mod tests {
         );
         lab.now = 500;
         assert_eq!(lab.step(Event::Tick), ["call 2"]);
-        // What the first attempt says now is nobody's.
+        // Late events from the first attempt are ignored.
         assert!(lab.step(Event::Connected(Attempt(1))).is_empty());
         assert_eq!(lab.step(Event::Connected(Attempt(2))), ["greet 2"]);
         lab.now = 2_000;
@@ -444,19 +446,19 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_connection_is_a_failed_monitor_at_once() {
+    fn lost_connection_fails_the_monitor_immediately() {
         let mut lab = Lab::up();
         assert_eq!(lab.step(task(2, "monitor", true)), ["poke 1"]);
         let lost = lab.step(Event::Lost(Attempt(1), "reset".into()));
         assert_eq!(lost, ["end 2 4 1", "hang up 1", "leave", "look"]);
         assert_eq!(lab.step(task(3, "monitor", true)), ["end 3 4 1"]);
-        // A probe finds no connection, which is true.
+        // A probe correctly reports that the connection is not running.
         assert_eq!(lab.step(task(4, "monitor", false)), ["end 4 0 7"]);
         assert_eq!(lab.step(task(5, "stop", false)), ["end 5 0 0"]);
     }
 
     #[test]
-    fn a_monitor_ends_with_the_answer_or_with_its_time() {
+    fn monitor_completes_on_response_or_timeout() {
         let mut lab = Lab::up();
         assert_eq!(lab.step(task(2, "monitor", true)), ["poke 1"]);
         assert_eq!(lab.step(Event::Poked(Attempt(1), 1)), ["end 2 0 0"]);
@@ -466,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn who_gives_a_connection_away_does_not_call_that_a_failure() {
+    fn migrating_a_connection_away_is_not_a_failure() {
         let by = Stamp {
             action: 9,
             ..Stamp::default()
@@ -484,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stop_hangs_up_whatever_is_under_way() {
+    fn stop_closes_the_connection_in_any_state() {
         let mut lab = Lab::up();
         let stopped = lab.step(task(2, "stop", false));
         assert_eq!(stopped, ["hang up 1", "leave", "end 2 0 0"]);
@@ -494,7 +496,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_was_deposed_gets_no_connection() {
+    fn deposed_host_cannot_connect() {
         let mut lab = Lab::default();
         lab.step(task(1, "start", false));
         lab.step(Event::Connected(Attempt(1)));

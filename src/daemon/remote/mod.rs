@@ -1,16 +1,19 @@
-//! Remote nodes: machines that run resources for the cluster and are no members of it.
-//! Enters: operations of connections (`ocf:pacemaker:remote`), orders for remote nodes, what remote nodes say.
-//! Leaves: ends of those operations; results of remote nodes, written as theirs; answers for tools over there.
-//! May touch: what the daemon may.
+//! Remote nodes: machines that run resources without being cluster members.
+//!
+//! Inputs: operations on connection resources (`ocf:pacemaker:remote`), commands for remote nodes,
+//! messages from remote nodes.
+//! Outputs: results of those operations; CIB writes of the remote nodes' results; responses to
+//! clients on remote nodes.
+//! Side effects: the same as the daemon's.
 //!
 //! ```text
-//!   coordinator ──order──► host of the connection ──────► `systole remote`: executor, agents
+//!   coordinator ─command─► host of the connection ──────► `systole remote`: executor, agents
 //!                               │      ▲                        │
-//!         CIB ◄──results────────┘      └──results, tools' questions
+//!         CIB ◄──results────────┘      └──results, client requests
 //! ```
 //!
-//! Who may order is decided by the remote node: it obeys the connection with the greatest stamp (`door.rs`), and what a host
-//! writes for it counts only while the CIB names that host's stamp (`write.rs`).
+//! The remote node accepts commands only from the connection with the highest stamp (`door.rs`). A
+//! host's writes on its behalf apply only while the CIB records that host's stamp (`write.rs`).
 
 mod door;
 mod first;

@@ -1,8 +1,9 @@
-//! `systole remote`: the executor on a machine that is no member of the cluster. It waits for a member that holds the
-//! connection to it, does what that one passes on, and asks it what local tools ask.
+//! `systole remote`: the executor on a machine that is not a cluster member. It waits for a member
+//! to connect, executes the commands that member forwards, and proxies the requests of local
+//! clients to it.
 //!
-//! Without a connection everything that runs here goes on, repeated operations too, however long that lasts: what is to be
-//! recovered elsewhere is the cluster's to decide, once it has this machine fenced. // rules/cluster §14.5
+//! Without a connection, resources and recurring operations keep running indefinitely. The cluster
+//! decides what to recover elsewhere once it has fenced this machine. // rules/cluster §14.5
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -33,19 +34,20 @@ use crate::terms::{CrmExit, NodeName};
 /// `systole remote`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Options {
-    /// Directory of the remote node; /var/lib/systole and /run/systole if not given
+    /// Directory of the remote node. Default: /var/lib/systole and /run/systole
     #[arg(long, env = "SYSTOLE_DIR")]
     pub dir: Option<PathBuf>,
-    /// Address to listen at; all if not given
+    /// Address to listen on. Default: all addresses
     #[arg(long, env = "PCMK_remote_address", value_name = "ADDRESS")]
     pub address: Option<IpAddr>,
-    /// Port to listen at
+    /// Port to listen on
     #[arg(long, env = "PCMK_remote_port", default_value_t = rpc::REMOTE_PORT)]
     pub port: u16,
-    /// It was called as containers call it: if it does not know who it is, the cluster says it.
+    /// Whether it was invoked as in a bundle container, where the cluster assigns its identity if
+    /// it has none.
     #[arg(skip)]
     pub called_by_container: bool,
-    /// End together with the process that started it (for laboratories)
+    /// Exit when the parent process exits (for test clusters)
     #[arg(long, hide = true)]
     pub die_with_parent: bool,
 }
@@ -58,15 +60,16 @@ pub struct Join {
     dir: Option<PathBuf>,
     #[command(flatten)]
     token: command::GivenToken,
-    /// Do not start the node. Else it runs at once and after each boot, if systemd knows its unit
+    /// Do not start the node. By default it is started now and enabled at boot, if its systemd unit
+    /// is installed
     #[arg(long)]
     no_start: bool,
 }
 
-/// The unit of a remote node.
+/// The systemd unit of a remote node.
 const UNIT: &str = "systole-remote.service";
 
-/// Makes this machine a remote node.
+/// Enrolls this machine as a remote node.
 pub fn join(join: &Join) -> ExitCode {
     finish("remote join", || {
         let (token, _) = join.token.read()?;
@@ -90,7 +93,8 @@ pub fn join(join: &Join) -> ExitCode {
     })
 }
 
-/// Called as Pacemaker's program for this: containers of bundles do so. It takes no arguments.
+/// Runs the remote node if invoked as `pacemaker-remoted`, as bundle containers do. It takes no
+/// arguments.
 pub fn called_as(args: &[String]) -> Option<u8> {
     let name = args.first()?.rsplit('/').next()?;
     if !matches!(name, "pacemaker-remoted" | "pacemaker_remoted") {
@@ -108,7 +112,7 @@ pub fn called_as(args: &[String]) -> Option<u8> {
     Some(serve(&options))
 }
 
-/// Runs the remote node until it is told to leave.
+/// Runs the remote node until it is shut down.
 pub fn run(options: &Options) -> ExitCode {
     ExitCode::from(serve(options))
 }
@@ -120,10 +124,10 @@ fn serve(options: &Options) -> u8 {
     start::serve(options.die_with_parent, node(options))
 }
 
-/// Who this machine is. A container that has just been started is told by the cluster.
+/// Loads this node's identity. A newly started container waits for the cluster to assign one.
 async fn identity(options: &Options, paths: &Paths) -> Result<RemoteConfig, rpc::Error> {
     let authkey = Path::new(AUTHKEY);
-    // Other machines may have the file, too: hosts of containers, and all on which Pacemaker was ever installed.
+    // The key file alone is not conclusive: container hosts and former Pacemaker nodes have it too.
     let contained = options.called_by_container || first::is_contained();
     let known = RemoteConfig::is_there(paths) || paths.config().exists();
     if contained && !known && authkey.exists() {
@@ -132,7 +136,8 @@ async fn identity(options: &Options, paths: &Paths) -> Result<RemoteConfig, rpc:
     RemoteConfig::load(paths)
 }
 
-/// Where it was told to listen, or everywhere. The first that can be had counts: there are machines without IPv6.
+/// Returns the configured address, or the wildcard addresses. The first one that binds is used,
+/// since some machines have no IPv6.
 fn addresses(options: &Options) -> Vec<SocketAddr> {
     let everywhere = [
         IpAddr::V6(Ipv6Addr::UNSPECIFIED),
@@ -159,7 +164,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         state_dir: paths.data.join("executor"),
         run_dir: paths.data.join("run"),
         last_call: 0,
-        // It is for what must end with a lease. A remote node has none: it is fenced.
+        // The guard enforces leases. A remote node has no lease; it is fenced instead.
         guard: None,
         ready: None,
     });
@@ -176,7 +181,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     let service = Arc::clone(&proxy) as Arc<dyn AdminService>;
     let _tools = rpc::serve_tools(&paths.socket, &config.admin_group, service).await?;
     tokio::spawn(anew::when_asked(executor.clone(), None));
-    // Without systemd there is nobody to notify.
+    // Without systemd there is nothing to notify.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
     tracing::info!("remote node {name} is up, and waits for the cluster at {address}");
 
@@ -224,14 +229,14 @@ async fn wait_for_end(stopper: Stopper, events: mpsc::UnboundedSender<Input>) {
         () = stopper.wanted() => {}
     }
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
-    // The loop is gone: it ends anyway.
+    // If the loop is gone, the process is already exiting.
     let _ = events.send(match first::is_contained() {
         true => Input::End,
         false => Input::Door(Event::Stop),
     });
 }
 
-/// The greatest stamp that was obeyed here, on disk.
+/// The file that stores the highest accepted stamp.
 struct Kept(PathBuf);
 
 impl Kept {
@@ -248,9 +253,9 @@ impl Kept {
 
 enum Input {
     Door(Event),
-    /// Nobody is asked for leave.
+    /// Exit without requesting a graceful shutdown.
     End,
-    /// A tool asks; the answer goes to whoever waits under this number.
+    /// A client request. The number matches the response to the waiting client.
     Ask(u64, Caller, Box<AdminRequest>),
 }
 
@@ -277,7 +282,7 @@ impl Shell {
             let event = tokio::select! {
                 Some(out) = reports.recv() => match out {
                     executor::shell::Out::Reports(reports) => Event::Reported(reports),
-                    // Fence devices and connections belong to members: none is ordered here.
+                    // Fence devices and connection resources run only on members.
                     executor::shell::Out::Device(run, _) | executor::shell::Out::Link(run, _) => {
                         self.refuse(run).await;
                         continue;
@@ -348,13 +353,13 @@ impl Shell {
 
     async fn effect(&mut self, effect: Effect) -> anyhow::Result<()> {
         match effect {
-            // Whoever obeys without it could obey somebody deposed after a restart.
+            // Fatal on error: without the stamp on disk, a restart could readmit a deposed member.
             Effect::Keep(stamp) => self.kept.write(stamp).map_err(anyhow::Error::msg)?,
             Effect::Say(line, word) => self.say(line, word),
             Effect::Close(line) => drop(self.lines.remove(&line)),
             Effect::Executor(event) => self.executor.send(event).await,
             Effect::Authkey(text) => {
-                // Without it the start fails, and says which file is missing.
+                // Without the file the start fails with an error that names it.
                 if let Err(e) = rpc::keep_authkey(Path::new(AUTHKEY), &text) {
                     tracing::error!("{e}");
                 }
@@ -381,7 +386,7 @@ impl Shell {
         Ok(())
     }
 
-    /// Says with what this node proves itself: the member knows whether that will do for long.
+    /// Reports this node's certificate, so that the member can decide whether to renew it.
     fn show(&mut self, line: LineId) {
         match self.keys.shows() {
             Ok(shown) => self.say(line, FromRemote::Shows(shown)),
@@ -389,7 +394,8 @@ impl Shell {
         }
     }
 
-    /// A member that does not take what it is told is hung up on: it connects anew, and everything is told again.
+    /// Sends a message. If the queue is full, disconnects; the member reconnects and everything is
+    /// resent.
     fn say(&mut self, line: LineId, word: FromRemote) {
         let Some(out) = self.lines.get(&line) else {
             return;
@@ -422,7 +428,7 @@ fn unconnected() -> AdminAnswer {
     )
 }
 
-/// What tools ask is asked of the member at the other end.
+/// Forwards the requests of local clients to the connected member.
 struct Proxy {
     name: NodeName,
     cluster_name: String,
@@ -433,15 +439,15 @@ struct Proxy {
 
 #[derive(Default)]
 struct Questions {
-    /// Where they go; nowhere without a connection.
+    /// Channel to the connection; `None` while disconnected.
     line: Option<mpsc::UnboundedSender<Input>>,
     last: u64,
     waiting: BTreeMap<u64, oneshot::Sender<AdminAnswer>>,
 }
 
-/// A tool waits no longer.
+/// Timeout for a forwarded request.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// How often who follows the CIB from here reads it again.
+/// Interval at which subscribers are told to reread the CIB.
 const AGAIN: Duration = Duration::from_secs(2);
 
 impl Proxy {
@@ -454,20 +460,21 @@ impl Proxy {
         let gone = line.is_none();
         questions.line = line;
         if gone {
-            // Whoever waits for an answer over it waits in vain.
+            // Fail the pending requests, which can no longer get a response.
             questions.waiting.clear();
         }
     }
 
     fn answered(&self, number: u64, answer: AdminAnswer) {
         if let Some(tool) = self.questions().waiting.remove(&number) {
-            // A tool that is gone needs no answer.
+            // The client may have disconnected.
             let _ = tool.send(answer);
         }
     }
 
-    /// With ACLs the group alone does not count. Whether there are any, the cluster knows: it has no answer to this question,
-    /// and tells so to administrators alone.
+    /// Whether the caller is an administrator. With ACLs, group membership is not enough, and only
+    /// the cluster knows whether they are enabled. This sends an unknown call: administrators get
+    /// an unknown-call error, others a permission error.
     async fn is_administrator(&self, caller: &Caller) -> bool {
         if !caller.admin || caller.is_trusted() {
             return caller.admin;
@@ -506,7 +513,7 @@ impl AdminService for Proxy {
         Cib::empty()
     }
 
-    /// The member decides: the ACLs are there.
+    /// Authorization is left to the member, which has the ACLs.
     fn grant(&self, _: &Caller, _: &str, _: &AdminRequest) -> Result<Grant, Denied> {
         Ok(Grant::Acl)
     }
@@ -533,7 +540,7 @@ impl AdminService for Proxy {
                 ),
             ),
             AdminRequest::Status => match self.ask(caller, AdminRequest::Status).await {
-                // Who it is, it knows by itself.
+                // The node can report its own identity without the cluster.
                 AdminAnswer::Failed { .. } => AdminAnswer::Status(Box::new(ClusterStatus {
                     name: self.cluster_name.clone(),
                     remote: Some(self.name.clone()),
@@ -545,7 +552,8 @@ impl AdminService for Proxy {
         }
     }
 
-    /// Changes themselves are not sent over the connection: who follows them is told to look again.
+    /// Changes are not forwarded over the connection; subscribers are periodically told to reread
+    /// the CIB.
     async fn subscribe(&self, _: Caller, _: Grant) -> mpsc::Receiver<ChangeNotice> {
         let (sender, receiver) = mpsc::channel(1);
         tokio::spawn(async move {

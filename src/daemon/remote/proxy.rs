@@ -1,7 +1,8 @@
-//! Tools on a remote node (agents call them) ask the cluster through the member that holds the connection. // rules/cluster §14.5
+//! Serves tools on a remote node (typically called by agents) through the member that holds the
+//! connection. // rules/cluster §14.5
 //!
-//! Who asks is what the remote node says; whoever is root there may change the CIB. What makes members and their keys is not
-//! asked for over a connection.
+//! The caller identity reported by the remote node is trusted, so root on that node can change the
+//! CIB. Requests that affect membership or keys are rejected.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use crate::node::reports;
 use crate::rpc::{AdminAnswer, AdminCall, AdminRequest, AdminService, Caller, GUESTS, ToRemote};
 use crate::terms::{CrmExit, NodeName};
 
-/// Answers, each question on its own.
+/// Serves forwarded requests, each in its own task.
 pub(in crate::daemon) async fn serve(
     service: Arc<Service>,
     admin_group: String,
@@ -34,7 +35,7 @@ pub(in crate::daemon) async fn serve(
                 line,
             } = one;
             let answer = answer(&service, &admin_group, &node, caller, request).await;
-            // The line may be gone, and the tool with it.
+            // The connection may be gone, and the client with it.
             let _ = line.send(ToRemote::Answer(number, Box::new(answer))).await;
         });
     }
@@ -69,7 +70,8 @@ async fn answer(
     }
 }
 
-/// Members, their keys and daemons, leadership: nothing of that is a remote node's business.
+/// Whether a request concerns membership, keys, daemons or leadership, which remote nodes may not
+/// control.
 fn is_for_members(request: &AdminRequest) -> bool {
     match request {
         AdminRequest::Token { .. }
@@ -97,7 +99,7 @@ fn is_for_members(request: &AdminRequest) -> bool {
     }
 }
 
-/// "Here" is the remote node, not the member that answers.
+/// Rewrites a request so that the local node means the remote node, not the member that serves it.
 fn as_of(node: &NodeName, request: &mut AdminRequest) {
     match request {
         AdminRequest::Write { command, .. } | AdminRequest::Try { command, .. } => {
@@ -115,7 +117,7 @@ fn as_of(node: &NodeName, request: &mut AdminRequest) {
                 }
                 *request = AdminCall::Attributes(asked).into();
             }
-            // They name whom they are about. What can't be read is refused by who answers.
+            // These calls name their target explicitly. The handler rejects malformed ones.
             Ok(
                 AdminCall::Checkup(_)
                 | AdminCall::Said(_)
@@ -140,10 +142,11 @@ fn written_by(node: &NodeName, command: &mut Command) {
 }
 
 impl Router {
-    /// What a remote node reported is shown here, and written by the connection over which it came.
+    /// Processes a remote node's reports and has the connection that delivered them write them to
+    /// the CIB.
     pub(in crate::daemon) fn on_remote(&mut self, told: super::Told) {
         if self.node.is_alone() {
-            // The connection is being given up. It is told again to whoever connects next.
+            // The connection is being closed. The reports are resent on the next one.
             return;
         }
         self.alert_results(&told.reports);
@@ -151,7 +154,7 @@ impl Router {
         self.links.write(told);
     }
 
-    /// What nothing will be written of.
+    /// Notifies the coordinator of outcomes that produce no CIB write.
     fn pass_on(&self, told: &[executor::Report], node: &NodeName) {
         for key in reports::done(told) {
             let done = crate::coordinator::Event::Done(key.clone());
@@ -170,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn here_is_the_remote_node() {
+    fn local_node_resolves_to_the_remote_node() {
         let node = NodeName::from("r");
         let query = |of: Option<&str>| {
             let query = Request::Query {
@@ -194,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_and_members_are_no_business_of_a_remote_node() {
+    fn key_and_membership_requests_are_for_members_only() {
         let token = AdminRequest::Token {
             role: crate::raft::MemberRole::Voter,
             valid_s: 1,

@@ -1,4 +1,5 @@
-//! The hands of all connections of a member: one loop that feeds their machines, a task for each line.
+//! Async driver for a member's connections to remote nodes: one loop that steps their state
+//! machines, and one task per connection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,9 +23,9 @@ use crate::raft::Raft;
 use crate::rpc::{self, FromRemote, Keyring, Line, Shown, Stamp, ToRemote};
 use crate::terms::{NodeName, RscId, Term, Verb};
 
-/// What connections need of their member.
+/// The handles that remote connections need from their member.
 pub(in crate::daemon) struct Settings {
-    /// This member.
+    /// This member's name.
     pub(in crate::daemon) name: NodeName,
     pub(in crate::daemon) raft: Raft,
     pub(in crate::daemon) keys: Keyring,
@@ -34,13 +35,13 @@ pub(in crate::daemon) struct Settings {
     pub(in crate::daemon) newest: Arc<AtomicU64>,
     pub(in crate::daemon) executor: executor::shell::Handle,
     pub(in crate::daemon) attributes: attributes::shell::Handle,
-    /// The daemon's loop.
+    /// Channel to the daemon's main loop.
     pub(in crate::daemon) asks: mpsc::UnboundedSender<Ask>,
-    /// Who answers tools.
+    /// Channel to the handler of forwarded client requests.
     pub(in crate::daemon) asked: mpsc::UnboundedSender<Asked>,
 }
 
-/// The way to the connections of this member.
+/// Handle to this member's remote connections.
 #[derive(Clone, Debug)]
 pub(in crate::daemon) struct Links {
     inputs: mpsc::UnboundedSender<Input>,
@@ -60,7 +61,8 @@ enum Input {
 }
 
 impl Links {
-    /// Starts the loop. Its queue holds at most what lines and machines have under way.
+    /// Starts the loop. Its queue is limited in practice by what the connections and state machines
+    /// have in flight.
     pub(in crate::daemon) fn start(settings: Settings) -> Self {
         let (inputs, inbox) = mpsc::unbounded_channel();
         let shell = Shell {
@@ -74,34 +76,34 @@ impl Links {
     }
 
     fn tell(&self, input: Input) {
-        // A closed channel means that the daemon is going down.
+        // A closed channel means that the daemon is shutting down.
         let _ = self.inputs.send(input);
     }
 
-    /// An operation of a connection; its end goes to the executor.
+    /// Runs an operation on a connection resource. Its result goes to the executor.
     pub(in crate::daemon) fn task(&self, run: RunId, order: Box<Order>) {
         self.tell(Input::Task(run, order));
     }
 
-    /// An order for a remote node; false when there is no connection to it from here.
+    /// Sends a command to a remote node. Returns false if this member has no connection to it.
     pub(in crate::daemon) async fn command(&self, node: &NodeName, command: Command) -> bool {
         let (answer, answered) = oneshot::channel();
         self.tell(Input::Command(node.clone(), Box::new(command), answer));
         answered.await.unwrap_or(false)
     }
 
-    /// What a remote node told is to be written as its.
+    /// Writes a remote node's reports to the CIB on its behalf.
     pub(in crate::daemon) fn write(&self, told: Told) {
         self.tell(Input::Write(told));
     }
 
-    /// A newer term was seen.
+    /// Forwards a newer Raft term to the remote nodes.
     pub(in crate::daemon) fn term_seen(&self, term: Term) {
         self.tell(Input::TermSeen(term));
     }
 
-    /// This member acts alone from now on. What runs on remote nodes goes on: the majority connects to them from elsewhere,
-    /// and this member would only be in its way.
+    /// Drops all connections because this member is isolated. Resources on remote nodes keep
+    /// running: the majority reconnects from another node, and this member would only interfere.
     pub(in crate::daemon) fn alone(&self) {
         self.tell(Input::Alone);
     }
@@ -117,23 +119,23 @@ struct Link {
 struct OpenLine {
     attempt: Attempt,
     out: mpsc::Sender<ToRemote>,
-    /// Its writer, once the remote node obeys.
+    /// Channel to the connection's writer, once the remote node has accepted the connection.
     reports: Option<mpsc::UnboundedSender<(u64, Vec<Report>)>>,
-    /// The remote node asked for leave.
+    /// Whether the remote node requested a graceful shutdown.
     leaves: bool,
-    /// Authorities it was told to believe.
+    /// The trusted CAs last sent to the remote node.
     trusted: Vec<String>,
-    /// With what it proves itself.
+    /// The remote node's current certificate.
     shown: Option<Shown>,
-    /// When it was told to get something else.
+    /// When it was last asked to renew its certificate.
     told: Option<Mono>,
 }
 
-/// Between two looks at certificates.
+/// Interval between certificate checks.
 const LOOK: Duration = Duration::from_secs(1);
-/// A remote node that has not got a certificate within so many milliseconds is told again.
+/// Milliseconds after which an unfulfilled renewal request is repeated.
 const RENEW_AGAIN_MS: u64 = 60_000;
-/// A container that has just got its certificate listens again after about this time.
+/// Approximate time until a container listens again after receiving its certificate.
 const NAMED: Duration = Duration::from_millis(100);
 
 struct Shell {
@@ -200,13 +202,13 @@ impl Shell {
                     }
                 }
                 let sent = self.say(&node, ToRemote::Execute(command)).await;
-                // Who asked is gone: it will ask again, or not.
+                // The caller is gone; retrying is its responsibility.
                 let _ = answer.send(sent);
             }
             Input::Write(told) => {
                 let line = self.line_of(&told.node, told.attempt);
                 if let Some(reports) = line.and_then(|line| line.reports.as_ref()) {
-                    // A writer that has ended has said why.
+                    // A writer that has exited has already reported why.
                     let _ = reports.send((told.number, told.reports));
                 }
             }
@@ -229,14 +231,14 @@ impl Shell {
         }
     }
 
-    /// Remote nodes hear whom to believe, and get another certificate, when that is due.
+    /// Sends CA updates and renewal requests to remote nodes when they are due.
     fn renew(&mut self) {
         let trusted: Vec<String> = self.settings.keys.trusted().into_values().collect();
         for link in self.links.values_mut() {
             let Some(line) = link.line.as_mut().filter(|line| line.reports.is_some()) else {
                 continue;
             };
-            // What does not fit now is said next time.
+            // If the queue is full, the next check retries.
             if line.trusted != trusted
                 && line.out.try_send(ToRemote::Trust(trusted.clone())).is_ok()
             {
@@ -257,7 +259,8 @@ impl Shell {
     fn sign(&self, node: &NodeName, request: &[u8], line: &mpsc::Sender<ToRemote>) {
         match self.settings.certificates.sign_remote(request, node) {
             Ok(pem) => {
-                // A line that is full is about to be lost; it is asked again over the next one.
+                // A connection with a full queue is about to be lost; the request is repeated on
+                // the next one.
                 let _ = line.try_send(ToRemote::Certificate(pem));
             }
             Err(why) => tracing::warn!("no new certificate for remote node {node}: {why}"),
@@ -272,14 +275,15 @@ impl Shell {
         up.map(|(rsc, _)| NodeName::from(rsc.as_str())).collect()
     }
 
-    /// The line of this attempt, if it is still there. A connection has the name of its remote node.
+    /// Returns the connection of this attempt, if it is still open. A connection resource has the
+    /// name of its remote node.
     fn line_of(&self, node: &NodeName, attempt: Attempt) -> Option<&OpenLine> {
         let link = self.links.get(&RscId::from(node.as_str()))?;
         link.line.as_ref().filter(|line| line.attempt == attempt)
     }
 
-    /// Says something to a remote node that obeys. One that does not take what it is told counts as lost: what comes next
-    /// must not wait for it.
+    /// Sends a message to a connected remote node. If its queue is full, the connection counts as
+    /// lost, so that later work does not block on it.
     async fn say(&mut self, node: &NodeName, word: ToRemote) -> bool {
         let rsc = RscId::from(node.as_str());
         let Some(attempt) = self.links.get(&rsc).and_then(|it| it.machine.up()) else {
@@ -291,7 +295,7 @@ impl Shell {
         if line.out.try_send(word).is_ok() {
             return true;
         }
-        // The machine must not be fed from within its own step.
+        // Queue the event: the state machine must not be stepped re-entrantly.
         let why = "it does not take what it is told".to_owned();
         let _ = self.inputs.send(Input::Broken(rsc, attempt, why));
         false
@@ -342,7 +346,7 @@ impl Shell {
                     number,
                     reports,
                 };
-                // A closed channel means that the daemon is going down.
+                // A closed channel means that the daemon is shutting down.
                 let _ = self.settings.asks.send(Ask::Remote(told));
             }
             FromRemote::Ask(number, caller, request) => {
@@ -368,7 +372,8 @@ impl Shell {
         }
     }
 
-    /// The policy moves away what runs on a node with this attribute, and ends the connection. // rules/input §18.6
+    /// Sets the `shutdown` attribute, so that the policy engine moves the node's resources away and
+    /// stops the connection. // rules/input §18.6
     fn wish_to_leave(&self, node: NodeName) {
         let attributes = self.settings.attributes.clone();
         tokio::spawn(async move {
@@ -411,7 +416,7 @@ impl Shell {
                     trusted: self.settings.keys.trusted().into_values().collect(),
                 };
                 if let Some(line) = self.line_of(&node, attempt) {
-                    // The first word always fits.
+                    // The queue always has room for the first message.
                     let _ = line.out.try_send(hello);
                 }
             }
@@ -420,7 +425,7 @@ impl Shell {
             Effect::Leave(stamp) => self.leave(node, stamp),
             Effect::Poke(attempt, number) => {
                 if let Some(line) = self.line_of(&node, attempt) {
-                    // Without an answer the question ends by its time.
+                    // If the ping cannot be sent, the monitor times out.
                     let _ = line.out.try_send(ToRemote::Poke(number));
                 }
             }
@@ -451,7 +456,7 @@ impl Shell {
             if let (Err(_), Some(containers)) = (&line, containers) {
                 match containers.introduce(&name, server).await {
                     Ok(true) => {
-                        // It begins to listen as the remote node that it is now.
+                        // Give it time to start listening with its new identity.
                         tokio::time::sleep(NAMED).await;
                         line = call().await;
                     }
@@ -497,7 +502,8 @@ impl Shell {
         });
     }
 
-    /// The line goes when the remote node has heard the last word, or is gone itself.
+    /// Sends the final message. The connection closes once the remote node has received it or is
+    /// gone.
     fn hang_up(&mut self, rsc: &RscId, attempt: Attempt) {
         let Some(link) = self.links.get_mut(rsc) else {
             return;
@@ -506,7 +512,7 @@ impl Shell {
             return;
         };
         let leave = line.leaves;
-        // One that does not take it is lost, which is the same.
+        // If sending fails, the connection is lost, which has the same effect.
         let _ = line.out.try_send(ToRemote::Bye { leave });
         if leave {
             let node = NodeName::from(rsc.as_str());
@@ -524,7 +530,8 @@ impl Shell {
                 ..cib::Origin::default()
             };
             let command = leaving(&node, stamp).from(origin).at(wall_s());
-            // For people and alerts; who has taken over meanwhile has written something newer.
+            // Best effort, for status and alerts. A member that has taken over has already written
+            // newer state.
             if let Err(e) = raft.propose(command).await {
                 tracing::debug!("the end of the connection to {node} is not written: {e}");
             }

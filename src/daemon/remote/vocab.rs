@@ -1,4 +1,4 @@
-//! The words around a connection to a remote node, at the member that holds it.
+//! Types for a connection to a remote node, on the member that holds it.
 
 use tokio::sync::mpsc;
 
@@ -12,12 +12,14 @@ use crate::terms::{NodeName, Verb};
 pub(super) struct Target {
     pub(super) server: String,
     pub(super) port: u16,
-    /// The cluster itself starts what is there, a container or a guest: one without a certificate gets it.
+    /// Whether the cluster itself starts the target (a container or guest node). Such a target is
+    /// issued a certificate if it has none.
     pub(super) launched: bool,
 }
 
 impl Target {
-    /// As the parameters of the connection say: those of a guest's connection are named otherwise. // rules/input §14.2
+    /// Reads the target from the connection's parameters, which have different names for a guest
+    /// node. // rules/input §14.2
     pub(super) fn of(order: &Order) -> Result<Self, String> {
         let server = order.param("server").or(order.param("addr"));
         let port = match order.param("port") {
@@ -34,11 +36,11 @@ impl Target {
     }
 }
 
-/// Counts attempts to connect: what is heard of an earlier one is nobody's.
+/// Sequence number of a connection attempt. Events from earlier attempts are ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(super) struct Attempt(pub(super) u64);
 
-/// An operation of the connection.
+/// An operation on the connection resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Task {
     pub(super) run: RunId,
@@ -66,77 +68,78 @@ impl Task {
     }
 }
 
-/// What happened to a connection.
+/// An input to the connection state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Event {
-    /// The executor wants something.
+    /// The executor requests an operation.
     Task(Task),
-    /// There is a line; the remote node has not spoken yet.
+    /// The connection is open; the remote node has not responded yet.
     Connected(Attempt),
-    /// There is none.
+    /// The connection attempt failed.
     Failed(Attempt, String),
-    /// The remote node obeys this connection, in this life.
+    /// The remote node accepted this connection and reported its incarnation.
     Welcomed(Attempt, u64),
-    /// It obeys another one.
+    /// The remote node has accepted a newer connection.
     Replaced(Attempt, Stamp),
-    /// The CIB says that the connection is here, or does not.
+    /// The result of recording this connection in the CIB.
     Entered(Attempt, Result<(), String>),
-    /// The line broke.
+    /// The connection was lost.
     Lost(Attempt, String),
-    /// The remote node answers.
+    /// The remote node responded to a ping.
     Poked(Attempt, u64),
-    /// Nothing but time.
+    /// A timer expired.
     Tick,
 }
 
-/// What follows.
+/// An output of the connection state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Effect {
     /// Connect.
     Call(Attempt, Target),
-    /// Say who connects, and by which order.
+    /// Send the hello with this member's name and the connection's stamp.
     Greet(Attempt, Stamp),
-    /// Write that the connection is here.
+    /// Record in the CIB that this member holds the connection.
     Enter(Attempt, Stamp, u64),
-    /// End the line; a remote node that asked for leave may go.
+    /// Close the connection. A remote node that requested a shutdown may exit.
     HangUp(Attempt),
-    /// Write that the connection is here no more.
+    /// Record in the CIB that the connection has ended.
     Leave(Stamp),
-    /// Ask whether the remote node is there.
+    /// Ping the remote node.
     Poke(Attempt, u64),
-    /// An operation ended.
+    /// An operation completed.
     End(RunId, Outcome),
-    /// What is repeated for this connection must not wait for its time.
+    /// Run the connection's recurring monitor immediately.
     Look,
 }
 
-/// Time as a value.
+/// The current monotonic time.
 pub(super) type Now = Mono;
 
-/// A remote node reports: to be shown to whoever wants to know, and then written.
+/// A batch of reports from a remote node, to be processed by the router and then written to the
+/// CIB.
 #[derive(Debug)]
 pub(in crate::daemon) struct Told {
-    /// Whose.
+    /// The remote node.
     pub(in crate::daemon) node: NodeName,
-    /// Over which of the lines to it.
+    /// The connection on which the reports arrived.
     pub(super) attempt: Attempt,
-    /// Up to which number everything is told with these.
+    /// The highest batch number that these reports cover.
     pub(super) number: u64,
-    /// What.
+    /// The reports.
     pub(in crate::daemon) reports: Vec<Report>,
 }
 
-/// A tool on a remote node asks.
+/// A client request forwarded from a remote node.
 #[derive(Debug)]
 pub(in crate::daemon) struct Asked {
-    /// Where.
+    /// The remote node.
     pub(super) node: NodeName,
-    /// Its number there.
+    /// The request number assigned by the remote node.
     pub(super) number: u64,
-    /// Who.
+    /// The caller's identity.
     pub(super) caller: Caller,
-    /// What.
+    /// The request.
     pub(super) request: AdminRequest,
-    /// Where the answer goes.
+    /// Channel for the response.
     pub(super) line: mpsc::Sender<ToRemote>,
 }

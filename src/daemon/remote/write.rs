@@ -1,8 +1,8 @@
-//! What the CIB says of a remote node: who holds the connection to it, in which life it is, what it ran. The host of the
-//! connection writes that.
+//! Writes a remote node's state to the CIB: which member holds its connection, its incarnation, and
+//! its operation history. The member that holds the connection makes these writes.
 //!
-//! Every such write is bound to the stamp of the connection, which stands in the node's state: once another host has written
-//! its own there, writes that were still on their way change nothing. // ARCHITECTURE.md, promise 4
+//! Each write is conditional on the connection's stamp in the node state. Once another member has
+//! written its own stamp, writes still in flight have no effect. // ARCHITECTURE.md, promise 4
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -23,10 +23,10 @@ use crate::rpc::{Stamp, ToRemote};
 use crate::terms::{ExecStatus, NodeName, OpKey, Term, TransitionKey};
 use crate::xml::{Element, xpath::literal};
 
-/// The attribute of a node's state that says in which life it was when somebody connected last.
+/// Node state attribute with the remote node's incarnation at the last connect.
 const LIFE: &str = "incarnation";
 
-/// Writes for one connection.
+/// Performs the CIB writes of one connection.
 pub(super) struct Writer {
     pub(super) raft: Raft,
     pub(super) teller: Teller,
@@ -38,15 +38,16 @@ pub(super) struct Writer {
     pub(super) attempt: Attempt,
     pub(super) stamp: Stamp,
     pub(super) line: mpsc::Sender<ToRemote>,
-    /// Changes when this member begins to act alone: what is being written then is of no use any more.
+    /// Changes when this member becomes isolated, which makes pending writes obsolete.
     pub(super) alone: watch::Receiver<u64>,
 }
 
-/// Reports with the number up to which they tell everything.
+/// Report batches, each with the highest batch number that it covers.
 pub(super) type Batches = mpsc::UnboundedReceiver<(u64, Vec<Report>)>;
 
 impl Writer {
-    /// Writes that the connection is here, and asks what became of what the CIB says is under way there.
+    /// Records the connection in the CIB, and queries the outcome of the operations that the CIB
+    /// lists as pending.
     pub(super) async fn enter(&mut self, life: u64) -> Result<(), String> {
         let state = self.raft.barrier().await.map_err(|e| e.to_string())?;
         let commands = entering(&state.cib, &self.node, &self.host, self.stamp, life)?;
@@ -60,12 +61,12 @@ impl Writer {
             let account = executor::Command::Account { term, op, key };
             self.say(ToRemote::Execute(Box::new(account))).await;
         }
-        // A host before this one may have stopped something, and not have been able to write it.
+        // The previous host may have stopped a resource without being able to record it.
         self.say(ToRemote::Tell).await;
         Ok(())
     }
 
-    /// Writes results until the connection ends; returns why it has to, if that is so.
+    /// Writes results until the connection ends or must be closed, and returns the reason.
     pub(super) async fn serve(mut self, mut inbox: Batches) -> String {
         let place = place(&self.node);
         while let Some((number, reports)) = inbox.recv().await {
@@ -103,7 +104,7 @@ impl Writer {
     }
 
     async fn say(&self, word: ToRemote) {
-        // A line that is gone is noticed by who listens to it.
+        // The reader task detects a lost connection.
         let _ = self.line.send(word).await;
     }
 
@@ -122,7 +123,7 @@ impl Writer {
     }
 }
 
-/// What the executor over there is told about pending entries.
+/// Returns the confirmations of pending entries to send to the remote executor.
 pub(super) fn tickets(batch: &Batch, written: bool) -> impl Iterator<Item = (i64, bool)> {
     batch
         .confirmations(written)
@@ -133,7 +134,7 @@ pub(super) fn tickets(batch: &Batch, written: bool) -> impl Iterator<Item = (i64
         })
 }
 
-/// A remote node in the CIB: its name is its id. // rules/cluster §8.3
+/// Returns a remote node's place in the status section. Its name is its ID. // rules/cluster §8.3
 pub(in crate::daemon) fn place(node: &NodeName) -> Place {
     Place {
         id: node.to_string(),
@@ -157,7 +158,7 @@ fn stamp_in(cib: &Cib, node: &NodeName) -> Option<Stamp> {
     })
 }
 
-/// The member that holds the connection to a remote node, as the CIB says.
+/// Returns the member that holds the connection to a remote node, according to the CIB.
 fn host_of(cib: &Cib, node: &NodeName) -> Option<NodeName> {
     let state = state_of(cib, node)?;
     let there = state.get("in_ccm").is_some_and(|since| since != "0");
@@ -167,7 +168,7 @@ fn host_of(cib: &Cib, node: &NodeName) -> Option<NodeName> {
         .map(NodeName::from)
 }
 
-/// Remote nodes that have a state, with the members that hold the connections to them.
+/// Returns the remote nodes that have a node state, each with the member that holds its connection.
 pub(in crate::daemon) fn hosted(cib: &Cib) -> Vec<(NodeName, Option<NodeName>)> {
     NodeState::all(cib)
         .into_iter()
@@ -180,8 +181,8 @@ pub(in crate::daemon) fn hosted(cib: &Cib) -> Vec<(NodeName, Option<NodeName>)> 
         .collect()
 }
 
-/// The writes by which a connection becomes the one that counts. In a new life of the remote node's daemon nobody knows
-/// what runs there: it is looked at anew, as with members.
+/// Returns the writes that make a connection the current one. After a restart of the remote daemon
+/// its resource state is unknown, so it is probed again, as on members.
 fn entering(
     cib: &Cib,
     node: &NodeName,
@@ -214,21 +215,21 @@ fn entering(
         .with(CONNECTION, stamp.to_string());
     let before = known.and_then(|state| state.get(LIFE));
     if before.is_some_and(|before| before != life) {
-        // Also where nothing is looked for at the start: it may run there.
+        // Probe even where startup probes are disabled: resources may be running there.
         state.set(PROBE_ALL, "true");
     }
     commands.push(Command::modify("status", state).or_create());
     Ok(commands)
 }
 
-/// The write by which a connection that has ended says so.
+/// Returns the write that records the end of a connection.
 pub(super) fn leaving(node: &NodeName, stamp: Stamp) -> Command {
     let state = place(node).element().with("in_ccm", "0");
     let state = Command::modify("status", state).or_create();
     Command::transaction(vec![bound(node, stamp), state])
 }
 
-/// Fails, and with it the transaction in which it stands, unless this connection is the one that counts.
+/// Returns a command that fails its transaction unless this connection is the current one.
 fn bound(node: &NodeName, stamp: Stamp) -> Command {
     let path = format!(
         "/cib/status/node_state[@id={} and @{CONNECTION}={}]",
@@ -239,7 +240,7 @@ fn bound(node: &NodeName, stamp: Stamp) -> Command {
     Command::new(Op::Modify, Target::XPath(path), Some(state))
 }
 
-/// Operations that the CIB says are under way on a remote node.
+/// Returns the operations that the CIB lists as pending on a remote node.
 fn under_way(cib: &Cib, node: &NodeName) -> Vec<(OpKey, TransitionKey)> {
     let resources = state_of(cib, node)
         .and_then(|state| state.descend(&["lrm", "lrm_resources"]))
@@ -257,7 +258,8 @@ fn under_way(cib: &Cib, node: &NodeName) -> Vec<(OpKey, TransitionKey)> {
         .collect()
 }
 
-/// A failure that an earlier host has written already, and could not say so any more: it would be counted twice.
+/// Whether a previous host already wrote this failure but could not acknowledge it. Writing it
+/// again would count it twice.
 fn is_known(cib: &Cib, node: &NodeName, report: &Report) -> bool {
     let Report::Result(told) = report else {
         return false;
@@ -311,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn results_of_a_connection_that_was_taken_over_change_nothing() {
+    fn results_from_a_replaced_connection_are_rejected() {
         let first = enter(&Cib::empty(), 1, 7);
         assert_eq!(stamp_in(&first, &node()), Some(stamp(1)));
         assert_eq!(host_of(&first, &node()), Some(NodeName::from("h")));
@@ -328,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_late_for_a_fenced_node_changes_nothing() {
+    fn late_write_for_a_fenced_node_is_rejected() {
         let up = enter(&Cib::empty(), 1, 7);
         let fenced = place(&node()).element().with(CONNECTION, "");
         let fenced = apply(&up, &Command::modify("status", fenced)).cib;
@@ -340,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn in_another_life_nothing_is_known() {
+    fn new_incarnation_clears_the_history() {
         let first = enter(&Cib::empty(), 1, 7);
         let (first, _) = result(&first, 1, result_for_tests("a_start_0", 0));
         let second = enter(&first, 2, 8);
@@ -353,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_that_is_told_again_is_known() {
+    fn resent_failure_is_recognized() {
         let first = enter(&Cib::empty(), 1, 7);
         let failed = || result_for_tests("a_monitor_10000", 7);
         assert!(!is_known(&first, &node(), &failed()));
@@ -362,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn who_left_on_purpose_is_nobodys_host() {
+    fn closed_connection_has_no_host() {
         let cib = enter(&Cib::empty(), 1, 7);
         let left = apply(&cib, &leaving(&node(), stamp(1)));
         left.answer.expect("taken");

@@ -1,5 +1,5 @@
-//! Members of a small world, each with a disk and a log that lags behind, which crash between any two steps. After each step
-//! everybody who is up must be able to talk to everybody else.
+//! A model of members that each have a disk and a lagging log, and crash between any two steps.
+//! After each step, all running members must be able to connect to each other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ struct Node {
     disk: Own,
     /// How much of the log it has applied.
     applied: usize,
-    /// What it shows on connections that are open; the certificate before is closed only with [`World::settle`].
+    /// The certificates presented on open connections. Older ones are retired only by
+    /// [`World::settle`].
     shown: Vec<Facts>,
     asked: bool,
 }
@@ -22,9 +23,9 @@ struct Node {
 struct World {
     nodes: BTreeMap<NodeId, Node>,
     log: Vec<KeyChange>,
-    /// The state after each entry of the log, the beginning included.
+    /// The initial state, and the state after each log entry.
     states: Vec<State>,
-    /// Authorities by whom each certificate was signed.
+    /// The CA that signed each certificate.
     issuers: BTreeMap<String, String>,
     dice: u64,
     now_s: i64,
@@ -94,13 +95,13 @@ impl World {
 
     fn write(&mut self, change: KeyChange) {
         let mut state = self.states.last().expect("the beginning").clone();
-        // Refused or not, it is in the log.
+        // The entry is in the log even if it is rejected.
         let _ = apply_for_tests(&mut state, &ClusterChange::Keys(change.clone()));
         self.log.push(change);
         self.states.push(state);
     }
 
-    /// One step of one node, which may crash after it before anything else.
+    /// Performs one step on one node, which may crash immediately afterwards.
     fn step(&mut self, id: NodeId) {
         let behind = self.states.len() - 1 - self.nodes[&id].applied;
         let steps = self.below(behind as u64 + 1) as usize;
@@ -113,7 +114,7 @@ impl World {
         if count == 0 {
             return;
         }
-        // The shell takes them in order; a crash, or a failure, is a shorter list or one with holes.
+        // The driver runs the steps in order; a crash or failure truncates the list or skips some.
         let chosen = self.below(count) as usize;
         match due[chosen].clone() {
             Step::Trust(all) => {
@@ -139,7 +140,8 @@ impl World {
                 }
             }
             Step::Say(change @ KeyChange::Uses { .. }) => {
-                // The shell says so once nothing that is open shows an older one; a restart does the same.
+                // The driver announces this once no open connection uses an older certificate; a
+                // restart has the same effect.
                 self.settle(id);
                 self.write(change);
             }
@@ -162,7 +164,7 @@ impl World {
         node.shown = vec![node.disk.facts.clone()];
     }
 
-    /// Everybody believes whatever anybody shows.
+    /// Asserts that every node accepts every certificate in use.
     fn all_can_talk(&self, seed: u64) {
         for (to, other) in &self.nodes {
             let floors: BTreeMap<NodeId, Credential> =
@@ -189,7 +191,7 @@ impl World {
         for _ in 0..steps {
             let id = NodeId(1 + self.below(3) as u32);
             if self.below(10) == 0 {
-                self.settle(id); // A crash, and a start.
+                self.settle(id); // Simulates a crash and restart.
             }
             self.step(id);
             self.all_can_talk(seed);
@@ -216,7 +218,7 @@ impl World {
 }
 
 #[test]
-fn whoever_crashes_between_any_two_steps_all_can_talk_and_in_the_end_all_is_new() {
+fn ca_rotation_keeps_nodes_connected_and_completes_despite_crashes() {
     for seed in 1..=300 {
         let mut world = World::new(seed);
         world.run(seed, 5);
@@ -249,7 +251,7 @@ fn whoever_crashes_between_any_two_steps_all_can_talk_and_in_the_end_all_is_new(
 }
 
 #[test]
-fn a_certificate_is_renewed_when_a_third_is_left() {
+fn certificate_is_renewed_when_a_third_of_its_lifetime_is_left() {
     let mut world = World::new(1);
     world.until_quiet(1);
     let generations = |world: &World| -> Vec<u64> {
@@ -271,7 +273,7 @@ fn a_certificate_is_renewed_when_a_third_is_left() {
     let floors = &world.states.last().expect("the beginning").credentials;
     let floors: Vec<u64> = floors.values().map(|it| it.generation).collect();
     assert_eq!(floors, after, "the ones before are refused");
-    // Certificates for good are left alone.
+    // Certificates are not renewed if the lifetime is unlimited.
     let own = world.nodes[&NodeId(1)].disk.clone();
     let state = world.states.last().expect("the beginning");
     assert_eq!(
@@ -281,7 +283,7 @@ fn a_certificate_is_renewed_when_a_third_is_left() {
 }
 
 #[test]
-fn a_remote_node_gets_another_certificate_in_time_and_with_a_new_authority() {
+fn remote_certificate_is_renewed_before_expiry_and_after_ca_change() {
     let shown = |issuer: &str, until_s| Shown {
         issuer: Some(issuer.to_owned()),
         until_s,

@@ -1,4 +1,5 @@
-//! What this node's brain wants, carried out: given to the machines here, to raft, to other nodes.
+//! Performs the effects of the node state machine by passing them to local components, Raft or
+//! peers.
 
 use std::time::Duration;
 
@@ -11,10 +12,10 @@ use crate::node::{Effect, Lease};
 use crate::rpc::PeerRequest;
 use crate::terms::{NodeName, Term};
 
-/// Between two attempts to read what was written before this node led.
+/// Delay between a new leader's attempts to catch up on earlier writes.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// Between two attempts to start a guard, in milliseconds.
+/// Minimum interval between attempts to start a guard, in milliseconds.
 const NEW_GUARD_MS: u64 = 2_000;
 
 impl Router {
@@ -137,8 +138,9 @@ impl Router {
         }
     }
 
-    /// Asks again as long as this node leads in that term: it may have lost its majority for a moment, and nobody would
-    /// coordinate until the next election.
+    /// Runs a read barrier, retrying while this node leads in `term`. It may have lost its majority
+    /// only briefly, and giving up would leave the cluster without a coordinator until the next
+    /// election.
     fn catch_up(&self, term: Term) {
         let (raft, asks) = (self.raft.clone(), self.asks.clone());
         let leadership = raft.leadership();

@@ -1,4 +1,4 @@
-//! What is asked by name: of this node by others, and by tools.
+//! Dispatches named calls from peers and clients.
 
 use std::net::SocketAddr;
 
@@ -14,7 +14,7 @@ use crate::terms::{CrmExit, NodeId};
 use crate::{attributes, fencer};
 
 impl Service {
-    /// What another node asks.
+    /// Handles a call from a peer.
     pub(super) async fn called(&self, from: NodeId, call: PeerCall) -> PeerAnswer {
         match call {
             PeerCall::Attributes(message) => {
@@ -44,7 +44,7 @@ impl Service {
         }
     }
 
-    /// What a tool asks.
+    /// Handles a call from a client.
     pub(super) async fn called_by_tool(
         &self,
         caller: Caller,

@@ -1,4 +1,5 @@
-//! A clean-up: what is known of a resource is forgotten on its nodes first and in the CIB then, all in one write.
+//! Resource cleanup: clears a resource's history on its nodes first, then in the CIB with a single
+//! write.
 
 use std::sync::atomic::Ordering;
 
@@ -13,7 +14,7 @@ use crate::rpc::AdminAnswer;
 use crate::terms::{CrmExit, NodeId, NodeName, RscId, Term, TransitionKey};
 
 impl Service {
-    /// Forgets failures, or all that is known: then the resource is looked at again everywhere.
+    /// Clears failures or, with `refresh`, the whole history, so that the resource is probed again.
     pub(super) async fn cleanup(
         &self,
         rsc: Option<&str>,
@@ -45,7 +46,8 @@ impl Service {
             let place = Place::new(id, name.clone());
             for known in to_forget(&cib, &place.id, rsc, refresh) {
                 forgotten += 1;
-                // The node first, so that it has forgotten before the resource is looked at anew.
+                // Clear the node first, so that its state is gone before the resource is probed
+                // again.
                 self.forget(id, term, &known).await;
                 let cleaned = record::cleaned(&place, &known);
                 commands.extend(reports::flatten(vec![cleaned]));
@@ -66,7 +68,7 @@ impl Service {
             }
         }
         if !commands.is_empty() {
-            // All nodes in one write: what follows from it is decided once.
+            // Use one write for all nodes, so that the policy engine runs once.
             let command = signed(&self.name, Command::transaction(commands));
             accepted(&self.raft.propose(command).await.map_err(unwritten)?)?;
         }
@@ -77,7 +79,7 @@ impl Service {
         }))
     }
 
-    /// The same for a remote node, over the connection that this member holds to it.
+    /// Clears a resource's history on a remote node, through the member that holds its connection.
     async fn forget_through(&self, host: &NodeName, remote: &NodeName, term: Term, rsc: &RscId) {
         let (rsc, key) = (rsc.clone(), cleanup_key());
         let command = executor::Command::Forget { term, rsc, key };
@@ -93,7 +95,7 @@ impl Service {
         deliver::order(&self.teller, newest, lives, to, term, command);
     }
 
-    /// Asks a node to forget a resource. One that is not there knows nothing that would have to be forgotten.
+    /// Clears a resource's history on a member. An offline node has no state to clear.
     async fn forget(&self, node: NodeId, term: Term, rsc: &RscId) {
         let (rsc, key) = (rsc.clone(), cleanup_key());
         let command = executor::Command::Forget { term, rsc, key };
@@ -117,7 +119,7 @@ impl Service {
     }
 }
 
-/// By whom a clean-up is ordered: nobody waits for it.
+/// Returns the transition key of a cleanup command. No transition waits for it.
 fn cleanup_key() -> TransitionKey {
     TransitionKey {
         action: 0,
@@ -127,7 +129,7 @@ fn cleanup_key() -> TransitionKey {
     }
 }
 
-/// Whether a resource is configured, or was, and something is still known of it.
+/// Whether a resource is configured or still has operation history.
 fn is_known(cib: &Cib, rsc: &str) -> bool {
     let configured = cib.section("resources").and_then(|r| r.find_id(rsc));
     let states = cib.status().into_iter().flat_map(|s| s.children());

@@ -1,9 +1,10 @@
-//! What a write may not do to the cluster that takes it: leave one of its members out of what is decided. Such a member would
-//! run nothing, and what it runs would be watched by nobody.
+//! Admission checks for client writes. A write must not exclude a member from scheduling: it would
+//! get no resources, and those it runs would be unmonitored.
 //!
-//! This is looked at before the write goes into the log, on the node that takes it: what is in the log every node has to
-//! apply in the same way, whatever its release. A whole CIB is brought from the schema that it names to the newest one, and refused
-//! here if it is not valid. A whole configuration that speaks of other machines gets this cluster's own; anything else that would leave a member out is refused.
+//! The checks run on the receiving node before the write enters the log, because every node must
+//! apply log entries identically, whatever its release. A whole CIB is upgraded from its schema to
+//! the newest one, and rejected if invalid. A whole configuration that lists other nodes gets this
+//! cluster's nodes instead. Any other write that would exclude a member is rejected.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ use crate::terms::{CrmExit, NodeId, NodeName};
 use crate::xml::{self, Element};
 
 impl Service {
-    /// The request as it may go on.
+    /// Checks a request and returns it, rewritten if necessary.
     pub(super) fn admit(&self, mut request: AdminRequest) -> Result<AdminRequest, Failure> {
         let (AdminRequest::Write { command, .. } | AdminRequest::Try { command, .. }) =
             &mut request
@@ -76,8 +77,8 @@ fn check_chains(cib: &Cib, command: &Command, measure: Measure) -> Result<(), Fa
     }
 }
 
-/// A CIB that names an older schema goes into the log as the newest one would say it: old words mean nothing to who decides by
-/// it later. So it is with a whole one, and with one of which a section is taken.
+/// Upgrades a CIB with an older schema before it enters the log, since the policy engine does not
+/// understand obsolete syntax. This also applies if only one section of it is used.
 fn in_todays_words(command: &mut Command) {
     if let Op::CommitTransaction(parts) = &mut command.op {
         parts.iter_mut().for_each(in_todays_words);
@@ -94,7 +95,7 @@ fn in_todays_words(command: &mut Command) {
             .as_ref()
             .is_some_and(|it| *it != xml::digest::v2(input))
     {
-        return; // What does not arrive as it was sent is refused later on.
+        return; // Input with a wrong digest is rejected later.
     }
     let new = cib::upgrade::latest(input);
     if let Ok(new) = new.map(|new| cib::upgrade::todays_words(&new).unwrap_or(new))
@@ -105,11 +106,11 @@ fn in_todays_words(command: &mut Command) {
     }
 }
 
-/// A whole CIB stands for itself, so whether it may be one is known before it is in the log. What changes a part is looked at where
-/// all parts are together: this node may not have the newest yet.
+/// Validates a whole CIB before it enters the log; it is self-contained. Partial changes are
+/// validated when they are applied, because this node's CIB may be stale.
 fn whole_is_valid(command: &Command, measure: Measure) -> Result<(), Failure> {
     if let Op::CommitTransaction(parts) = &command.op {
-        // What comes after it may still put it right.
+        // Check only the last part: it may fix an earlier one.
         let last = parts.last();
         return last.map_or(Ok(()), |part| whole_is_valid(part, measure));
     }
@@ -118,7 +119,7 @@ fn whole_is_valid(command: &Command, measure: Measure) -> Result<(), Failure> {
         return Ok(());
     };
     if !input.is("cib") {
-        return Ok(()); // An object that is found by its id.
+        return Ok(()); // The input is a single object, located by its ID.
     }
     let found = schema::check_replicated(&Cib::new(input.clone()), measure);
     if found.is_empty() {
@@ -128,7 +129,7 @@ fn whole_is_valid(command: &Command, measure: Measure) -> Result<(), Failure> {
     Err((error.exit(), error.to_string()))
 }
 
-/// Most writes say that they are about something else.
+/// Whether a write may change the `nodes` section. Most writes name another section.
 fn may_touch_nodes(command: &Command) -> bool {
     const OTHERS: [&str; 10] = [
         "status",
@@ -150,7 +151,7 @@ fn may_touch_nodes(command: &Command) -> bool {
     }
 }
 
-/// The command to write in place of this one; none if it may stay as it is.
+/// Returns the command to write instead of this one, or `None` if it can stay unchanged.
 fn admitted(
     cib: &Cib,
     running: &BTreeMap<NodeId, NodeName>,
@@ -159,7 +160,7 @@ fn admitted(
 ) -> Result<Option<Command>, Failure> {
     let outcome = |command: &Command| outcome(cib, command, measure);
     let Some(after) = outcome(command) else {
-        return Ok(None); // It is refused anyway, and whoever refuses it says why.
+        return Ok(None); // The write will be rejected anyway, with its own error.
     };
     let Some((name, why)) = newly_left_out(cib, &after, running) else {
         return Ok(None);
@@ -186,7 +187,7 @@ fn admitted(
     ))
 }
 
-/// The CIB as it would be.
+/// Returns the CIB that a dry run of the command produces.
 fn outcome(cib: &Cib, command: &Command, measure: Measure) -> Option<Cib> {
     let mut command = command.clone();
     command.flags.dry_run = true;
@@ -195,8 +196,8 @@ fn outcome(cib: &Cib, command: &Command, measure: Measure) -> Option<Cib> {
     applied.preview.map(|preview| preview.cib)
 }
 
-/// The first member that takes part now and would not any more. One that has left may lose its entry: it gets one when it is
-/// back.
+/// Returns the first member that the change would exclude. A member that has shut down may lose its
+/// entry; it gets a new one when it rejoins.
 fn newly_left_out(
     before: &Cib,
     after: &Cib,
@@ -220,7 +221,7 @@ fn newly_left_out(
     })
 }
 
-/// Whether the command puts a whole list of nodes in place of the present one, rather than to change this one.
+/// Whether the command replaces the whole node list instead of editing it.
 fn brings_nodes(command: &Command) -> bool {
     let whole = |input: &Element| matches!(input.tag(), "cib" | "configuration" | "nodes");
     match &command.op {
@@ -231,7 +232,7 @@ fn brings_nodes(command: &Command) -> bool {
     }
 }
 
-/// Both in one write, on behalf of the same.
+/// Combines two commands into one transaction with the origin of the first.
 fn followed_by(command: &Command, next: Command) -> Command {
     let mut parts = match &command.op {
         Op::CommitTransaction(parts) => parts.clone(),
@@ -257,7 +258,7 @@ mod tests {
         parse(text, &Limits::CIB).expect("well-formed")
     }
 
-    /// Three members: a and b are there, c has left.
+    /// Three members: a is online, b is lost, and c has shut down.
     fn cluster() -> (Cib, BTreeMap<NodeId, NodeName>) {
         let mut root = Cib::empty().into_root();
         let configuration = root.child_or_new("configuration");
@@ -273,7 +274,7 @@ mod tests {
         (Cib::new(root), (1..).map(NodeId).zip(names).collect())
     }
 
-    /// The `<nodes>` after the write, or why it is refused.
+    /// Returns the `<nodes>` section after the write, or the rejection message.
     fn after(command: &Command) -> Result<String, String> {
         let (cib, running) = cluster();
         assert!(may_touch_nodes(command));
@@ -290,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_is_there_or_lost_keeps_its_entry_and_one_that_left_may_lose_it() {
+    fn only_a_cleanly_stopped_member_may_lose_its_node_entry() {
         let delete = |id: &str| Command::delete("nodes", Element::new("node").with("id", id));
         for (id, name) in [("1", "a"), ("2", "b")] {
             let why = after(&delete(id)).expect_err("it is a member");
@@ -314,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_from_elsewhere_gets_the_nodes_of_this_cluster() {
+    fn foreign_configuration_gets_the_nodes_of_this_cluster() {
         let (cib, _) = cluster();
         let own = cib.section("nodes").expect("there").to_string();
         for nodes in [
@@ -340,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cib_of_an_older_schema_becomes_one_of_the_newest() {
+    fn upgrades_cib_with_an_older_schema() {
         let master = r#"<cib validate-with="pacemaker-2.10" admin_epoch="7" epoch="0" num_updates="0"><configuration><resources>
             <master id="m"><primitive id="db" class="ocf" provider="pacemaker" type="Stateful"/></master></resources></configuration></cib>"#;
         let mut command = Command::new(Op::Replace, Target::Whole, Some(element(master)));
@@ -363,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn so_does_one_of_which_a_section_is_taken() {
+    fn upgrades_cib_when_only_a_section_is_used() {
         let master = r#"<cib validate-with="pacemaker-2.10"><configuration><resources>
             <master id="m"><primitive id="db" class="ocf" provider="pacemaker" type="Stateful"/></master></resources></configuration></cib>"#;
         for op in [Op::Replace, Op::Modify] {
@@ -376,7 +377,7 @@ mod tests {
             let text = command.input.expect("a CIB").to_string();
             assert!(text.contains("<clone id=\"m\">"), "{text}");
         }
-        // Whoever says nothing but the schema means the schema.
+        // Input with only a schema name is a request to set that schema.
         let named = element(r#"<cib validate-with="pacemaker-3.9"/>"#);
         let mut command = Command::new(Op::Modify, Target::Whole, Some(named.clone()));
         in_todays_words(&mut command);
@@ -384,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_cib_is_looked_at_before_it_is_in_the_log() {
+    fn validates_whole_cib_before_it_enters_the_log() {
         let with = |resources: &str| {
             let text = format!(
                 r#"<cib validate-with="pacemaker-4.0" admin_epoch="7" epoch="0" num_updates="0"><configuration><crm_config/><nodes/>
@@ -410,7 +411,7 @@ mod tests {
         whole_is_valid(&nameless, Measure::Lenient).expect_err("it has no name");
         let all = Command::transaction(vec![late, nameless]);
         whole_is_valid(&all, Measure::Lenient).expect_err("it ends with a wrong one");
-        // What shells say that are older than the schema is put right.
+        // Obsolete syntax from shells older than the schema is converted.
         let master = with(
             r#"<master id="m"><primitive id="db" class="ocf" provider="pacemaker" type="Stateful"/></master>"#,
         );
@@ -418,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leaves_nobody_out_is_written_as_it_came() {
+    fn write_that_excludes_no_member_is_unchanged() {
         let (cib, running) = cluster();
         let nodes = cib.section("nodes").expect("there").to_string();
         let mut command = Command::new(Op::Replace, Target::Whole, Some(whole(&nodes)));
@@ -426,7 +427,7 @@ mod tests {
             admitted(&cib, &running, &command, Measure::Lenient),
             Ok(None)
         );
-        // A dry run stays one when it gets other nodes.
+        // A dry run remains a dry run when its nodes are replaced.
         command.input = Some(whole("<nodes/>"));
         command.flags.dry_run = true;
         let other = admitted(&cib, &running, &command, Measure::Lenient)

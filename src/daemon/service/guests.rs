@@ -1,5 +1,6 @@
-//! Who comes over the network, as a member answers for them: it hands out notes and tokens, knows tickets again, and gives the page
-//! its certificate. All of it works without quorum: at night, on the wrong side of a cut, one has to get in.
+//! Web authentication on a member: issues one-time login codes and API tokens, verifies access
+//! tokens, and provides the web server's certificate. All of it works without quorum, so that an
+//! operator can log in on the minority side of a partition.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -24,27 +25,27 @@ use crate::rpc::{
 };
 use crate::terms::{CrmExit, NodeId};
 
-/// Whoever waits at the login page waits no longer for a member that is away.
+/// How long a login waits for an unreachable member.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// So many tokens a cluster has at most.
+/// Maximum number of API tokens per cluster.
 const TOKENS: usize = 500;
-/// No token is good for longer.
+/// Maximum token lifetime, in seconds.
 const LONGEST_S: i64 = 3_660 * 86_400;
-/// Where this node keeps the page's certificate, with its key.
+/// The file with the web server's certificate and key.
 const SITE: &str = "web.pem";
 
-/// What a member remembers of guests.
+/// A member's web authentication state.
 pub(in crate::daemon) struct Guests {
     paths: Paths,
     secrets: PathBuf,
     pub(super) book: Book,
     pub(super) notes: Notes,
-    /// Whoever changes what is kept does so alone.
+    /// Serializes changes to the stored state.
     turn: Mutex<()>,
 }
 
 impl Guests {
-    /// On the node with these directories.
+    /// Creates the state for the node with these directories.
     pub(in crate::daemon) fn new(paths: Paths, secrets: PathBuf) -> Self {
         Self {
             book: Book::new(&secrets),
@@ -57,7 +58,7 @@ impl Guests {
 }
 
 impl Service {
-    /// What a tool or the page asks about guests.
+    /// Handles a web authentication request from a client or the web server.
     pub(super) async fn guests(
         &self,
         caller: Caller,
@@ -162,12 +163,12 @@ impl Service {
             made_ms: ticket.made_ms,
             until_s: ticket.until_s,
         };
-        // Who is away gets to know it later, and believes the token all the same.
+        // Offline members learn of the token later, and accept it in the meantime.
         self.write_down(|register| register.add(entry)).await?;
         Ok(GuestTold::Text(text.0))
     }
 
-    /// Those of others are shown to administrators.
+    /// Lists the caller's tokens. Administrators see all tokens.
     async fn tokens(&self, caller: &Caller, grant: Grant) -> Vec<Entry> {
         let tokens = self.reading(|book| book.tokens(wall_s())).await;
         let mut tokens = tokens.unwrap_or_default();
@@ -215,7 +216,7 @@ impl Service {
         Ok(GuestTold::Text(said))
     }
 
-    /// A note is used up where it was made. Members of an earlier release make none.
+    /// Redeems a login code on the member that issued it. Members of an earlier release issue none.
     async fn enter(&self, code: &str) -> Result<GuestTold, Failure> {
         let denied = |why: &str| (CrmExit::INSUFFICIENT_PRIV, why.to_owned());
         let digest = Notes::digest(code);
@@ -282,12 +283,12 @@ impl Service {
         let found = self
             .reading(move |book| book.check(&shown, wall_s()))
             .await?;
-        // What is not good any more has left.
+        // An invalid session needs no logout.
         if let Ok(ticket) = found
             && ticket.name.is_none()
         {
             let (label, made_ms, until_s) = (ticket.label(), ticket.made_ms, ticket.latest_s());
-            // Nobody waits for members that are away.
+            // Do not wait for offline members.
             self.write_down(|register| register.end(label, made_ms, until_s))
                 .await?;
         }
@@ -302,7 +303,8 @@ impl Service {
         }
     }
 
-    /// Somebody with the groups that have a meaning here. Large organisations have people in hundreds of them.
+    /// Returns the caller with only the groups that matter to the cluster. In large organisations
+    /// users belong to hundreds.
     fn plain(&self, caller: &Caller) -> Caller {
         let mut plain = caller.clone();
         let cib = self.raft.local().cib.clone();
@@ -317,7 +319,7 @@ impl Service {
         WebSettings::load(&self.guests.paths).map_err(failure)
     }
 
-    /// Members that keep secrets, besides this one.
+    /// Returns the other members that store secrets.
     fn others(&self) -> Vec<NodeId> {
         let members = self.raft.local().members.clone();
         let others = members
@@ -335,7 +337,7 @@ impl Service {
         done.map_err(|e| (CrmExit::ERROR, e.to_string()))
     }
 
-    /// Changes this member's register, and tells all others.
+    /// Updates this member's token register and sends it to all others.
     async fn write_down(
         &self,
         change: impl FnOnce(&mut Register),
@@ -350,7 +352,8 @@ impl Service {
             .await
     }
 
-    /// Here first. What comes of it elsewhere can be waited for, and needs not.
+    /// Stores a secret locally, then sends it to the other members. Awaiting their results is
+    /// optional.
     async fn keep_everywhere(
         &self,
         ask: SecretAsk,
@@ -366,7 +369,8 @@ impl Service {
         Ok(self.others().into_iter().map(tell).collect())
     }
 
-    /// Key and certificate of the authority. It is made when it is first needed: clusters of earlier releases have none.
+    /// Returns the key and certificate of the web CA. It is created on first use, since clusters
+    /// from earlier releases have none.
     async fn site_key(&self) -> Result<String, Failure> {
         let _turn = self.guests.turn.lock().await;
         if let Some(kept) = self.reading(Book::authority).await? {
@@ -393,10 +397,11 @@ impl Service {
         let pem = SiteAuthority::create(&state.name).map_err(failure)?;
         let secret = Book::new_authority(pem.to_pem(), wall_ms());
         for (_, told) in self.keep_everywhere(SecretAsk::Keep(secret)).await? {
-            // Who is away hears of it when it is back.
+            // Offline members fetch it when they rejoin.
             drop(told.await);
         }
-        // Others may have made one at the same moment. Nobody is shown one that is given up a moment later.
+        // Another node may have created a CA concurrently. Sync first, so that no client sees a CA
+        // that is about to be replaced.
         secrets::look(&self.peers, &others, &self.guests.secrets, names).await;
         tracing::info!("the page has an authority of its own now");
         let kept = self.reading(Book::authority).await?;
@@ -406,8 +411,8 @@ impl Service {
         })
     }
 
-    /// The page's certificate: the company's own, or one that is made here and renewed when a part of its time is over or the node is
-    /// called something else.
+    /// Returns the web server's certificate: the configured one, or a generated one that is renewed
+    /// as it ages or when the node's names change.
     async fn site(&self) -> Result<Site, Failure> {
         let settings = self.web_settings()?;
         if let Some(site) = own_site(&settings).map_err(failure)? {
@@ -443,7 +448,7 @@ impl Service {
         made.map_err(failure)
     }
 
-    /// By which people call this machine.
+    /// Returns the host names and addresses that the certificate must cover.
     fn site_names(&self, settings: &WebSettings) -> Result<BTreeSet<String>, Failure> {
         let state = self.raft.local();
         let member = state.members.get(&self.me);
@@ -475,14 +480,15 @@ impl Service {
     }
 }
 
-/// Whether the ACLs say something about a group.
+/// Whether the ACLs mention a group.
 fn is_in_acls(cib: &Cib, group: &str) -> bool {
     let acls = cib.section("acls").into_iter();
     let mut groups = acls.flat_map(|acls| acls.children_named("acl_group"));
     groups.any(|it| it.get("name").or_else(|| it.id()) == Some(group))
 }
 
-/// What tools ask about secrets must not reach what members know of guests.
+/// Whether a request targets web authentication data, which clients must not change as ordinary
+/// secrets.
 pub(super) fn is_reserved(request: &SecretAsk) -> bool {
     let rsc = match request {
         SecretAsk::Keep(secret) => &secret.rsc,

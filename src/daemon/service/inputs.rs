@@ -1,4 +1,4 @@
-//! What coordinators decided on, from the nodes that were it then.
+//! Fetches saved scheduler inputs from the nodes that were coordinator at the time.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -14,13 +14,13 @@ use crate::daemon::outcome::Failure;
 use crate::rpc::{INPUTS, InputsAsk, InputsRequest, InputsTold, KeptInput, NodeInputs, Unread};
 use crate::terms::NodeId;
 
-/// Nobody waits longer for a node that may be down.
+/// Timeout for a node that may be down.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Bytes of a piece. A message of raft may have to wait until one is through.
+/// Chunk size in bytes. A Raft message may be queued behind one chunk.
 const PIECE: usize = 256 << 10;
 
 impl Service {
-    /// What one node has, or all.
+    /// Queries one node, or all nodes.
     pub(super) async fn inputs(&self, request: InputsRequest) -> Result<Vec<NodeInputs>, Failure> {
         let members = self.raft.local().members.clone();
         let wanted: Vec<NodeId> = match &request.node {
@@ -53,7 +53,7 @@ impl Service {
     }
 }
 
-/// Nodes are upgraded one after the other: one of an earlier release is no trouble.
+/// Rewords the error from a node with an earlier release, which is normal during a rolling upgrade.
 fn readable(why: String) -> String {
     let unknown = Unread::Unknown(INPUTS.to_owned()).to_string();
     match why.contains(&unknown) {
@@ -62,7 +62,7 @@ fn readable(why: String) -> String {
     }
 }
 
-/// What this node has.
+/// Lists or reads this node's saved inputs.
 pub(super) async fn told(data: &Path, ask: InputsAsk) -> InputsTold {
     let data = data.to_owned();
     let looked = tokio::task::spawn_blocking(move || match ask {
@@ -76,7 +76,7 @@ pub(super) async fn told(data: &Path, ask: InputsAsk) -> InputsTold {
 fn list(data: &Path, last: u64) -> Result<InputsTold, String> {
     let mut all = match saved::dated(data) {
         Ok(all) => all,
-        // It never was the coordinator.
+        // This node has never been the coordinator.
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Vec::new(),
         Err(e) => return Err(format!("{}: {e}", saved::folder(data).display())),
     };
@@ -93,7 +93,7 @@ fn list(data: &Path, last: u64) -> Result<InputsTold, String> {
 }
 
 fn piece(data: &Path, name: &str, offset: u64) -> Result<InputsTold, String> {
-    // Only what is called like one leads to a file.
+    // Only valid input names map to files.
     let name = saved::Name::parse(name).ok_or_else(|| format!("{name:?} is no transition"))?;
     let failed = |e: std::io::Error| format!("{name}: {e}");
     let file = File::open(saved::file(data, name)).map_err(failed)?;
@@ -110,7 +110,7 @@ mod tests {
     use crate::cib::Cib;
 
     #[tokio::test]
-    async fn what_is_kept_is_listed_and_read_and_nothing_else() {
+    async fn lists_and_reads_only_saved_inputs() {
         let data = tempfile::tempdir().expect("a temporary folder");
         let list = |last| InputsAsk::List { last };
         let read = |name: &str, offset| InputsAsk::Read {
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_release_was_not_asked() {
+    fn reports_node_with_earlier_release_as_not_queried() {
         let refused = "it refused: nothing is called `inputs`".to_owned();
         assert!(readable(refused).starts_with("not asked"));
         assert_eq!(readable("no answer".into()), "no answer");

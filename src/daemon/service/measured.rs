@@ -1,4 +1,5 @@
-//! What this daemon counts and measures, for whoever serves metrics. The rest of what those say is in the status.
+//! The daemon's counters and gauges, for the metrics exporter. Its other metrics come from the
+//! cluster status.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +10,11 @@ use crate::process::Usage;
 use crate::rpc::Measured;
 use crate::terms::NodeId;
 
-/// When this node last heard of others.
+/// When this node last heard from each peer.
 pub(in crate::daemon) type Heard = BTreeMap<NodeId, Mono>;
 
 impl Service {
-    /// Everything at once.
+    /// Collects all of the daemon's metrics.
     pub(super) fn measured(&self) -> Measured {
         let (state, now) = (self.raft.local(), Mono::now());
         let cib = self.view();

@@ -1,4 +1,4 @@
-//! What a tool wants from one member, whichever one it is connected to: this node does it itself, or asks that one.
+//! Client requests that target a specific member. This node handles them itself or forwards them.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use crate::raft::{ClusterChange, Member, usable};
 use crate::rpc::{PORT, PartAnswer, PartRequest, parse_address};
 use crate::terms::{CrmExit, NodeId};
 
-/// Another node answers at once when it is asked for a part of a report.
+/// Timeout for a report part request, to which a node responds immediately.
 const ANSWER: Duration = Duration::from_secs(10);
 
 impl Service {
-    /// What `crm cluster set-address` asks for; what to say about it.
+    /// Implements `crm cluster set-address` and returns the message to print.
     pub(super) async fn set_addresses(
         &self,
         node: &str,
@@ -67,7 +67,7 @@ impl Service {
         self.peers.ask(id, wanted.to_vec(), patience).await
     }
 
-    /// What `crm cluster rotate-certificate` asks for.
+    /// Implements `crm cluster rotate-certificate`.
     pub(super) async fn rotate(
         &self,
         node: Option<&str>,
@@ -84,7 +84,7 @@ impl Service {
             (None, false) => vec![self.me],
         };
         let (mut lines, mut failed) = (Vec::new(), false);
-        // One after the other: whatever goes wrong goes wrong on one node.
+        // Renew sequentially, so that a failure affects only one node at a time.
         for id in wanted {
             let done = self.certificates.renew_member(id).await;
             let name = state.members.get(&id).map(|it| it.name.to_string());
@@ -99,7 +99,7 @@ impl Service {
         }
     }
 
-    /// A piece of a report about the whole cluster, or word of how far it is.
+    /// Returns a chunk of a member's part of the cluster report, or its progress.
     pub(super) async fn part(&self, request: PartRequest) -> Result<PartAnswer, Failure> {
         let id = self.member(&request.node)?;
         if id == self.me {

@@ -1,15 +1,17 @@
-//! What agents printed before they failed, from the nodes that ran them. Each keeps its own; a tool asks any node for all.
+//! Collects the output of failed agent calls. Each node stores its own; a client can get all of it
+//! through any node.
 
 use std::time::Duration;
 
 use super::Service;
 use crate::executor::Words;
 
-/// Nobody waits longer for what is only a help.
+/// Timeout per node; short, because the output is only a diagnostic aid.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 impl Service {
-    /// What agents of these resources said on all members, the oldest first. Who is away or of an earlier release has no answer.
+    /// Returns the agent output for these resources from all members, oldest first. Members that
+    /// are offline or run an earlier release are skipped.
     pub(super) async fn said_anywhere(&self, rscs: Vec<String>) -> Vec<Words> {
         let members = self.raft.local().members.clone();
         let others = members.keys().copied().filter(|id| *id != self.me);

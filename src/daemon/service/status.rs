@@ -1,4 +1,4 @@
-//! What this daemon adds to the status that tools show: all that raft does not know.
+//! Adds the daemon's local state, which Raft does not know, to the cluster status.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,8 @@ use super::Service;
 use crate::rpc::ClusterStatus;
 
 impl Service {
-    /// How two nodes without a witness stand, in words; a hint where the mode is off.
+    /// Describes the state of two-node mode, or gives a hint if the cluster has two voters and the
+    /// mode is off.
     fn two_node(&self) -> Option<serde_json::Value> {
         let state = self.raft.local();
         let votes: Vec<_> = state.members.values().filter(|m| m.role.votes()).collect();
@@ -24,7 +25,7 @@ impl Service {
         }
     }
 
-    /// The level that the cluster speaks, and in words what keeps it below this node's.
+    /// Returns the cluster level, and why it is below the level that this node supports.
     fn level(&self) -> serde_json::Value {
         let picture = self.raft.level();
         let behind = picture.behind.iter().map(|(id, level)| {
@@ -40,14 +41,14 @@ impl Service {
             (true, Some(limit), _) => Some(format!(
                 "the cluster option level-limit={limit} keeps it there"
             )),
-            // It rises in a moment.
+            // The level is about to be raised.
             (true, None, []) => None,
             (true, None, behind) => Some(format!("upgrade all members: {}", behind.join(", "))),
         };
         serde_json::json!({ "now": picture.now, "ours": picture.ours, "waits": waits })
     }
 
-    /// What raft does not know: leases, what the coordinator does, what runs.
+    /// Adds the state of the lease, the coordinator and the executor.
     pub(super) fn add_to_status(&self, status: &mut ClusterStatus) {
         let (view, picture) = (self.presence.view(), self.coordinator.picture());
         let peers: Vec<_> = view

@@ -1,5 +1,5 @@
-//! The machines of a node are stepped, and what they want is carried out: between them stands the daemon's own brain, and what
-//! the daemon's loop does around it with tokio is done here with the world's means. What is said again until it is answered is
+//! Steps a node's state machines and performs their effects. They are connected by the production
+//! node state machine; the simulated world replaces the daemon's tokio loop. Retried requests are
 //! in `writes`.
 
 use super::node::{Waiter, index};
@@ -17,7 +17,7 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{ExecStatus, OcfExit, Verb};
 
 impl World {
-    /// One event for the node's brain, and what comes of it.
+    /// Steps the node state machine with one event and performs its effects.
     pub(super) fn brain(&mut self, n: usize, event: Event) {
         let node = &self.nodes[n];
         let mono = node.mono(self.now);
@@ -75,8 +75,9 @@ impl World {
             }
             Effect::Say(_, text) => self.trace(format_args!("{} says {text}", n + 1)),
             Effect::MayLeave => self.tell(n, 0, Word::Ends(Ends::Left)),
-            // Nobody asks for leave, and there are no remote nodes, attribute managers, alerts and tools.
-            // A leader that cannot hand over fences itself; two-node mode keeps its own timeout here.
+            // The simulation has no graceful shutdown requests, remote nodes, attribute managers,
+            // alerts or tools. A leader that cannot hand over fences itself; two-node mode keeps
+            // its own timeout here.
             Effect::Dismiss(..)
             | Effect::HandOver
             | Effect::LossTimeout(_)
@@ -90,7 +91,7 @@ impl World {
         }
     }
 
-    /// What the checks want to know of what a brain hears.
+    /// Passes an input of the node state machine to the invariant checks.
     pub(super) fn look_at(&mut self, n: usize, event: &Event) {
         match event {
             Event::Reports(reports) => {
@@ -109,7 +110,7 @@ impl World {
         }
     }
 
-    /// The same of what it wants.
+    /// Passes an effect of the node state machine to the invariant checks.
     fn look_at_effect(&mut self, n: usize, effect: &node::Effect) {
         use node::Effect;
         match effect {
@@ -162,12 +163,13 @@ impl World {
                     plan,
                     graph: Box::new(outcome.graph),
                 };
-                // A large cluster takes longer to think about.
+                // Scheduling takes longer in a large cluster.
                 let after = 2 + self.below(8) + u64::from(self.scenario.more / 10);
                 self.tell(n, after, Word::Coordinator(planned));
                 continue;
             }
-            // It was decided now, by what was known now; what is heard before it is carried out comes after it.
+            // Record the decision now, with the current knowledge. Events that arrive before it is
+            // executed count as later.
             if let coordinator::Effect::Fence { target, action, .. } = &effect
                 && action.kills()
             {
@@ -204,14 +206,16 @@ impl World {
                     self.send(n, index(to), Net::Promise(answer));
                 }
                 presence::Effect::Note(note) => {
-                    // A daemon that ends before it hears of it may have written it, or not.
+                    // If the daemon exits before the confirmation, the write may or may not have
+                    // reached the disk.
                     if self.below(2) == 0 {
                         self.nodes[n].note = Some(note);
                     }
                     let written = self.fsync_ms();
                     self.tell(n, written, Word::Noted(note));
                 }
-                // It has a thread of its own: its word comes after what is being done now.
+                // The failure detector has its own thread, so its effect arrives after the current
+                // step.
                 effect => self.tell(n, 0, Word::Brain(Event::Presence(effect))),
             }
         }

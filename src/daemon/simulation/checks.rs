@@ -1,5 +1,6 @@
-//! What must hold, by the world's truth alone: what really runs where, who really has power, what was really
-//! acknowledged. Nothing here asks a machine what it believes, but for the questions whether the cluster is at rest.
+//! Safety invariants, checked against the simulation's ground truth: what actually runs where,
+//! which nodes have power, and which writes were acknowledged. The state machines are consulted
+//! only to check whether the cluster has settled.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,15 +18,15 @@ use crate::policy;
 use crate::terms::NodeId;
 use crate::terms::{ExecStatus, OcfExit};
 
-/// How an agent ends.
+/// The outcome of an agent call.
 enum Fate {
     Works,
-    /// With an error; a start that failed may still have started something.
+    /// The agent returns an error. A failed start may still have started something.
     Fails,
     Hangs,
 }
 
-/// What came of one entry of the log, where it was applied first.
+/// The result of a log entry on the first node that applied it.
 #[derive(Debug)]
 pub(super) struct Done {
     pub(super) id: (u64, u64),
@@ -34,31 +35,32 @@ pub(super) struct Done {
     pub(super) error: Option<String>,
 }
 
-/// The world's truth, and what was found wrong with it.
+/// The ground truth, and the first violation found.
 #[derive(Debug, Default)]
 pub(super) struct Checks {
     /// The first violation.
     pub(super) wrong: Option<String>,
-    /// What runs, by resource and node; true when promoted.
+    /// The active resources, by resource and node; true if promoted.
     pub(super) active: BTreeMap<(String, usize), bool>,
-    /// What a node ran when it lost power: not elsewhere before its loss is proven, or before that moment.
+    /// Resources whose node lost power, with the node and a deadline. They must not start elsewhere
+    /// until the loss is proven or the deadline has passed.
     owed: BTreeMap<String, (usize, u64)>,
-    /// Terms and documents by index, as the first node had them that applied it.
+    /// Term and CIB by log index, from the first node that applied the entry.
     applied: BTreeMap<usize, (u64, Cib)>,
-    /// What was applied, by index.
+    /// The result of each applied entry, by index.
     pub(super) done: BTreeMap<usize, Done>,
-    /// Writes that were acknowledged, and how.
+    /// Acknowledged writes, and whether they succeeded.
     pub(super) acknowledged: BTreeMap<(u64, u64), bool>,
-    /// What was said and ordered in which term.
+    /// The notifications and commands of each term.
     pub(super) terms: Terms,
-    /// Some agent did not do what it should, or took long.
+    /// Whether any agent failed, and whether any was slow.
     agents_failed: bool,
     agents_slow: bool,
-    /// When a node was lost for good, and what of it does not run elsewhere yet.
+    /// When a node was permanently lost, and which of its resources have not been recovered yet.
     recovering: (u64, BTreeSet<String>),
     /// When each resource was last started on a node.
     started: BTreeMap<(usize, String), u64>,
-    /// Which order was carried out under which number, by node, and the other way round.
+    /// The command executed under each node and call ID, and the reverse mapping.
     executions: BTreeMap<(usize, i64), String>,
     carried_out: BTreeMap<(usize, u64, String), i64>,
 }
@@ -75,7 +77,7 @@ impl Checks {
 }
 
 impl World {
-    /// An agent begins; from here on its effect may be there.
+    /// Starts an agent call. From now on it may have taken effect.
     pub(super) fn agent_begins(&mut self, n: usize, run: RunId, call: &Invocation) {
         let (rsc, task) = (call.rsc.to_string(), call.task.to_string());
         self.trace(format_args!("{} {task} {rsc}", n + 1));
@@ -115,7 +117,8 @@ impl World {
         }
     }
 
-    /// What comes of an agent that begins now. Without a fence device nothing helps against a stop that fails.
+    /// Chooses the outcome of an agent call. Stops never fail without fencing, since nothing could
+    /// recover from that.
     fn fate(&mut self, task: &str) -> Fate {
         if !self.faults.failing_agents || task == "stop" && !self.scenario.fencing {
             return Fate::Works;
@@ -129,7 +132,8 @@ impl World {
         fate
     }
 
-    /// S9: a member of a group is started behind those in front of it. What has died in between, its monitor has yet to notice.
+    /// S9: a group member starts only after its predecessors. After an agent failure, a predecessor
+    /// may have died without its monitor noticing yet.
     fn in_order(&mut self, n: usize, rsc: &str) {
         let alone = rsc == "vip" && !self.checks.active.contains_key(&("web".to_owned(), n));
         if alone && !self.checks.agents_failed {
@@ -141,12 +145,13 @@ impl World {
         }
     }
 
-    /// S10: an order is carried out once in a life of its node, and each execution has a number of its own.
+    /// S10: a command is executed once per incarnation of its node, and each execution has a unique
+    /// call ID.
     pub(super) fn reported(&mut self, n: usize, report: &executor::Report) {
         let executor::Report::Result(done) = report else {
             return;
         };
-        // Recurring operations report again and again.
+        // Recurring operations report repeatedly.
         if done.call_id < 0 || done.op.interval_ms > 0 {
             return;
         }
@@ -193,7 +198,7 @@ impl World {
             ));
         }
         if self.scenario.freeze && self.nodes[n].brain.is_alone() {
-            return; // It mends what it runs itself.
+            return; // An isolated node recovers its own resources locally.
         }
         let term = self.nodes[n].raft.term;
         if term < self.checks.terms.newest_start {
@@ -204,8 +209,8 @@ impl World {
             ));
         }
         self.checks.terms.newest_start = self.checks.terms.newest_start.max(term);
-        // The only voter is its own majority whenever it asks, also when it was paused: whoever takes its place has
-        // fenced it first.
+        // A sole voter always has quorum, even after a pause: a node that replaces it has fenced it
+        // first.
         let alone = self.nodes[n].raft.voters() == [NodeId(n as u32 + 1)];
         let last_ok = if alone { now } else { self.nodes[n].last_ok };
         if now > self.lease_end(last_ok) + SLACK_MS {
@@ -223,7 +228,7 @@ impl World {
         let rsc = rsc.to_string();
         let key = (rsc.clone(), n);
         let rc = match task.as_str() {
-            // The resource has died, and this is how it is noticed.
+            // The resource has died, and this monitor detects it.
             "monitor" if !ok => {
                 self.checks.active.remove(&key);
                 7
@@ -256,7 +261,8 @@ impl World {
         self.executor(n, executor::Event::Ended(run, outcome));
     }
 
-    /// A node will be lost: how long does it take until what it runs runs elsewhere?
+    /// Starts measuring how long the resources of a node that is about to be lost take to recover
+    /// elsewhere.
     pub(super) fn wait_for_recovery(&mut self, n: usize) {
         let runs = self.checks.nodes_of_node(n).into_iter();
         let single = runs.filter(|rsc| self.scenario.is_single(rsc)).collect();
@@ -275,7 +281,7 @@ impl World {
         }
     }
 
-    /// An agent that hangs is killed, and has done nothing.
+    /// Kills a hung agent, which has had no effect.
     pub(super) fn agent_times_out(&mut self, n: usize, run: RunId) {
         if self.nodes[n].runs.remove(&run).is_some() {
             let outcome = executor::Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, "hung");
@@ -283,7 +289,7 @@ impl World {
         }
     }
 
-    /// Something was stopped by force.
+    /// Records that a resource was stopped by force.
     pub(super) fn truth_stopped(&mut self, n: usize, rsc: &str) {
         self.checks.active.remove(&(rsc.to_owned(), n));
     }
@@ -302,7 +308,8 @@ impl World {
         }
     }
 
-    /// A new life of a daemon is looked at afresh: what its node ran before is known to be lost.
+    /// A restarted daemon is probed again, so the resources that its node ran before are known to
+    /// be lost.
     pub(super) fn truth_daemon_started(&mut self, n: usize) {
         self.checks.owed.retain(|_, (of, _)| *of != n);
     }
@@ -329,7 +336,7 @@ impl World {
         }
     }
 
-    /// S12: a node that is cut off does not go on for longer than its lease and its stop deadline.
+    /// S12: an isolated node runs resources for no longer than its lease plus its stop deadline.
     pub(super) fn check_time(&mut self) {
         for n in 0..self.nodes.len() {
             self.meet(n);
@@ -345,7 +352,7 @@ impl World {
                 EXTERNAL => self.now > due + SLOWEST_STOP_MS,
                 _ => true,
             };
-            // Of two, neither lets go of anything before it is known which one is dead.
+            // In two-node mode, neither node stops resources until it is known which one is dead.
             if self.now > due
                 && !self.scenario.freeze
                 && !self.scenario.two_node
@@ -361,7 +368,8 @@ impl World {
         }
     }
 
-    /// A majority need not have been there at one and the same moment: a lease is as old as the oldest word that it takes.
+    /// Updates when a node last had a majority. The voters need not be reachable simultaneously: a
+    /// lease is as old as the oldest grant that it needs.
     fn meet(&mut self, n: usize) {
         let node = &self.nodes[n];
         if !node.up || !node.powered || node.paused_until > self.now {
@@ -382,7 +390,7 @@ impl World {
         node.last_ok = node.last_ok.max(majority.unwrap_or(0));
     }
 
-    /// A fence agent is run. What it does to the node, and what it says, are two things.
+    /// Runs a fence agent. Its effect on the node and its reported result are independent.
     pub(super) fn fence_agent(&mut self, n: usize, run: fencer::RunId, call: &fencer::AgentRun) {
         let target = call
             .input
@@ -422,7 +430,7 @@ impl World {
             && let Some(victim) = victim
             && kills
         {
-            // Said below, and true from here on.
+            // The loss is proven from now on; the result is reported below.
             self.checks.owed.retain(|_, (of, _)| *of != victim);
         }
         let event = fencer::Event::Ended {
@@ -433,7 +441,7 @@ impl World {
         self.tell(n, after, Word::Fencer(event));
     }
 
-    /// S6: all nodes that applied an index have the same document there.
+    /// S6: all nodes have the same CIB at the same log index.
     pub(super) fn check_applied(&mut self, n: usize, term: u64) {
         let node = &self.nodes[n];
         let at = node.applied;
@@ -456,7 +464,7 @@ impl World {
         }
     }
 
-    /// What no node will apply any more is not needed.
+    /// Discards records of entries that no node will apply again.
     fn forget_applied(&mut self) {
         let begins = |node: &super::node::Node| node.snapshot.as_ref().map_or(0, |s| s.applied);
         let least = self.nodes.iter().map(begins).min().unwrap_or(0);
@@ -464,13 +472,14 @@ impl World {
         self.checks.done = self.checks.done.split_off(&least);
     }
 
-    /// A write was answered.
+    /// Records the acknowledgement of a write.
     pub(super) fn acknowledged(&mut self, id: (u64, u64), ok: bool) {
         self.counters.writes += 1;
         self.checks.acknowledged.insert(id, ok);
     }
 
-    /// Every graph obeys the rules that each graph obeys. S11: the policy says the same when it keeps nothing.
+    /// Checks the graph invariants, and S11: the policy engine gives the same result without its
+    /// cache.
     pub(super) fn check_graph(&mut self, cib: &Cib, input: &policy::Input, graph: &Graph) {
         let wrong = graph::check(graph, cib.configuration());
         if let Some(wrong) = wrong.iter().find(|w| !w.rule.only_blocks()) {
@@ -485,9 +494,10 @@ impl World {
         }
     }
 
-    /// S12: a daemon that is up to it stops its resources by itself; the guard is for one that is not, and for what was
-    /// started in the moment in which the node was cut off: that may not be in its own copy of the CIB yet. One of two nodes
-    /// goes on until it knows which of them is dead, and may learn too late that it has to stop.
+    /// S12: a healthy daemon stops its resources itself. The guard may act only for an unhealthy
+    /// daemon, or for a resource started just as the node was isolated, which may be missing from
+    /// its local CIB. In two-node mode a node keeps running until it knows which one is dead, and
+    /// may learn too late that it has to stop.
     pub(super) fn guard_acts(&mut self, n: usize, stops: &[String]) {
         let node = &self.nodes[n];
         let long = |since: u64| self.now >= since + WELL_MS;
@@ -520,14 +530,14 @@ impl Checks {
     }
 }
 
-/// In a large cluster, where nothing else is wrong, what a lost node ran runs elsewhere within this time.
+/// Maximum time to recover a lost node's resources in a large, otherwise healthy cluster.
 const LARGE_RECOVERED_MS: u64 = 2_000;
-/// After so many entries old ones are forgotten.
+/// Number of log entries after which old records are discarded.
 const FORGET_EVERY: usize = 512;
-/// Every so many decisions are made once more, from nothing.
+/// Every this many scheduler runs, one is repeated without the cache.
 const AFRESH_EVERY: u64 = 32;
-/// A daemon that was neither paused nor started for so long knows where it is: by then its first lease has come or its
-/// patience has ended, and what an earlier daemon's lease allowed has ended, too.
+/// A daemon counts as healthy this long after a pause or start. By then it has its first lease or
+/// has timed out, and the previous daemon's lease has expired.
 const WELL_MS: u64 = 2_000;
-/// Latencies, a clock's drift, the guard's silence and the time its stops take.
+/// Allowance for latency, clock drift, the guard's silence timeout and the duration of its stops.
 const SLACK_MS: u64 = 1_000;

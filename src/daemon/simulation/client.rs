@@ -1,5 +1,6 @@
-//! Who uses the cluster meanwhile: somebody who counts, and an operator who puts nodes into standby and moves resources.
-//! When a burst of faults is over, the operator takes all of that back, and says so again until it is done.
+//! Simulated clients: one increments a counter, and an operator puts nodes in standby and moves
+//! resources. After a burst of faults, the operator reverts those changes, retrying until that
+//! succeeds.
 
 use super::node::Waiter;
 use super::requests::{count, is_taken_back, moved, standby, take_back};
@@ -8,7 +9,7 @@ use super::world::World;
 use crate::cib::Command;
 
 impl World {
-    /// A client's turn, through any node that is up.
+    /// Runs one client action through a random node that is up.
     pub(super) fn on_client(&mut self) {
         let over = !self.faults.is_busy(self.now);
         let after = if over { 1_000 } else { 100 + self.below(700) };
@@ -17,7 +18,8 @@ impl World {
         let node = &self.nodes[n];
         let here = node.up && node.paused_until <= self.now && !node.brain.is_alone();
         self.client_again(after);
-        // A node that came up just now has yet to hear of what is to be taken back: who is done looks again later.
+        // A node that has just started may not have seen the changes to revert yet, so the check is
+        // repeated later.
         let done = over && (self.operator_is_done(n) || self.writes_are_open());
         if done || !here {
             return;
@@ -46,7 +48,7 @@ impl World {
         moved(rsc, n)
     }
 
-    /// Whether a client waits for an answer.
+    /// Whether a client is waiting for a response.
     fn writes_are_open(&self) -> bool {
         let mut up = self.nodes.iter().filter(|node| node.up);
         up.any(|node| {
@@ -56,7 +58,7 @@ impl World {
         })
     }
 
-    /// Whether nothing is left, as this node sees it, of what the operator did.
+    /// Whether all operator changes have been reverted, as seen by this node.
     pub(super) fn operator_is_done(&self, n: usize) -> bool {
         is_taken_back(&self.nodes[n].state)
     }

@@ -1,4 +1,4 @@
-//! `systole lab sim`: seeds are run, and what was found is printed.
+//! `systole lab sim`: runs simulation seeds and prints the violations found.
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -9,38 +9,40 @@ use super::{Scenario, hunt, run};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seed};
 
-/// Which seeds, and what is shown.
+/// Options of `systole lab sim`.
 #[derive(Debug, Args)]
 pub struct Sim {
-    /// How many seeds
+    /// Number of seeds to run
     #[arg(long, default_value_t = 100)]
     seeds: u64,
-    /// The first one
+    /// First seed
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// three, three-fencing, three-stateful, three-freeze, five, five-fencing, two-witness, two-witness-fencing, two-node or hundred;
-    /// each seed picks one if not given (but hundred); three, three-fencing, five and two-node also with `-raised`, where the
-    /// cluster's level rises in the midst of it
+    /// Scenario: three, three-fencing, three-stateful, three-freeze, five, five-fencing,
+    /// two-witness, two-witness-fencing, two-node or hundred. By default each seed picks one
+    /// (except hundred). Append `-raised` to three, three-fencing, five or two-node to raise the
+    /// cluster level during the run
     #[arg(long)]
     scenario: Option<String>,
-    /// Bursts of faults for so many simulated minutes, but one at least [default: 30; with bugs: 0]
+    /// Inject bursts of faults for this many simulated minutes, at least one burst [default: 30;
+    /// with bugs: 0]
     #[arg(long)]
     minutes: Option<u64>,
-    /// Put in a bug, by its name in src/seeded.rs
+    /// Enable a seeded bug, by its name in src/core/seeded.rs
     #[arg(long)]
     bug: Option<String>,
-    /// Find the first seed for this bug, or for each bug that there is, and print a table
+    /// Find the first seed that detects the given bug, or each seeded bug, and print a table
     #[arg(long)]
     hunt: bool,
-    /// One JSON object per seed
+    /// Print one JSON object per seed
     #[arg(long)]
     json: bool,
-    /// Print what happened
+    /// Print the event trace
     #[arg(long)]
     trace: bool,
 }
 
-/// Runs them. Exit code 1 when an invariant was violated.
+/// Runs the seeds. Exits with 1 if an invariant was violated.
 pub fn lab(sim: &Sim) -> ExitCode {
     let scenario = match &sim.scenario {
         None => None,
@@ -88,7 +90,7 @@ pub fn lab(sim: &Sim) -> ExitCode {
         }
         failed += u64::from(report.wrong.is_some());
         for line in lines {
-            // Whoever does not read on wants no more.
+            // The reader has closed the pipe.
             if writeln!(out, "{line}").is_err() {
                 return ExitCode::SUCCESS;
             }
@@ -106,7 +108,7 @@ pub fn lab(sim: &Sim) -> ExitCode {
     ExitCode::from(u8::from(failed > 0))
 }
 
-/// The first seed that finds each bug, or one, and what it finds.
+/// Prints the first seed that detects each bug (or the given one), and the violation.
 fn hunt_all(sim: &Sim, only: Option<Bug>) -> ExitCode {
     let mut out = std::io::stdout().lock();
     let (mut all, mut found) = (0, 0);

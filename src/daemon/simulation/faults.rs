@@ -1,5 +1,5 @@
-//! What goes wrong, and for how long. Faults come in bursts with quiet between them, and each burst has a theme: faults
-//! that come together find what each of them alone does not.
+//! Fault injection. Faults come in bursts separated by quiet periods. Each burst has a theme,
+//! because combined faults find bugs that single faults do not.
 
 use std::collections::BTreeMap;
 
@@ -10,29 +10,29 @@ use crate::daemon::guard::Watch;
 use crate::node;
 use crate::terms::NodeId;
 
-/// What a fence device does.
+/// The behaviour of the fence device.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Device {
     #[default]
     Works,
     Fails,
-    /// The node is fenced, and the device does not say so in time.
+    /// The node is fenced, but the device times out.
     DoneUnknown,
-    /// The node is not fenced, and the device says nothing.
+    /// The node is not fenced, and the device times out.
     NotDoneUnknown,
 }
 
-/// What a burst is about.
+/// The mix of faults in a burst.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Theme {
-    /// Every class as likely as any other.
+    /// All fault classes are about equally likely.
     #[default]
     Anything,
-    /// Leaders are lost, and voters while they elect; machines are back in a second.
+    /// Leaders are lost, as are voters during elections; machines reboot within about a second.
     Elections,
-    /// Nodes that are fenced, by devices that lie, while messages are late.
+    /// Nodes are fenced by unreliable devices while messages are delayed.
     Fencing,
-    /// Messages arrive late, twice, and in another life of their node.
+    /// Messages arrive late, duplicated, or at a later incarnation of their target.
     Late,
 }
 
@@ -50,7 +50,7 @@ enum Lasting {
     Voter,
 }
 
-/// One fault, without its place.
+/// A kind of fault, without its target node.
 #[derive(Debug, Clone, Copy)]
 enum Fault {
     Kill,
@@ -65,12 +65,12 @@ enum Fault {
     Delay,
     Late,
     Disk,
-    /// The storage of all nodes stands still, as for a snapshot.
+    /// Storage stalls on all nodes, as during a snapshot.
     Storage,
     Device,
     Failures,
     Agents,
-    /// One node votes no more for a while.
+    /// One node temporarily loses its vote.
     Voter,
 }
 
@@ -131,52 +131,53 @@ const LATE: [Fault; 8] = [
     Fault::PowerOff,
 ];
 
-/// What is wrong just now.
+/// The currently active faults.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
-    /// This burst: from when to when.
+    /// Start and end of the current burst.
     pub(super) from: u64,
     pub(super) to: u64,
     theme: Theme,
-    /// From here to there nothing arrives: how many faults say so.
+    /// Number of faults that block each directed link.
     pub(super) cuts: BTreeMap<(usize, usize), u32>,
     pub(super) loss: u64,
     pub(super) delay: u64,
-    /// Messages come again seconds later.
+    /// Whether messages are duplicated seconds later.
     pub(super) late: bool,
-    /// Until then what was held up may still arrive, also where nothing else does.
+    /// Until this time delayed messages may still arrive, even over cut links.
     pub(super) echo_until: u64,
     pub(super) slow_disk: bool,
-    /// Nothing is written before.
+    /// No disk write completes before this time.
     pub(super) still_until: u64,
     pub(super) slow_agents: bool,
     pub(super) failing_agents: bool,
     pub(super) device: Device,
-    /// An administrator has taken away this node's vote.
+    /// The node whose vote an administrator has removed.
     voteless: Option<usize>,
     lasting: BTreeMap<u64, Lasting>,
-    /// When something began to be wrong, or ended to be, for the last time.
+    /// When a fault last began or ended.
     pub(super) changed_at: u64,
 }
 
-/// What comes late is held up for less than this, and what is delayed.
+/// Upper bounds on the delay of late duplicates and of delayed messages.
 pub(super) const LATE_MS: u64 = 6_200;
 pub(super) const HELD_UP_MS: u64 = 5_000;
-/// A daemon that was told to end and has not is killed after this time.
+/// A daemon that has not exited this long after a shutdown request is killed.
 const STOP_MS: u64 = 20_000;
 /// The first burst begins when the cluster has had time to form.
 const FAULTS_FROM_MS: u64 = 5_000;
 const FIRST_BURST_MS: u64 = 25_000;
-/// What a lost node ran has to run elsewhere within this time, and the rest of it, to be seen.
+/// A lost node's resources must be recovered elsewhere, and the cluster must have settled, within
+/// this time.
 pub(super) const RECOVERED_MS: u64 = 30_000;
 
 impl Faults {
-    /// Whether messages take their usual time.
+    /// Whether the network has no loss, delay or duplication.
     pub(super) fn network_is_well(&self, now: u64) -> bool {
         self.loss == 0 && self.delay == 0 && !self.late && now >= self.echo_until
     }
 
-    /// Whether this is a time in which clients and faults are busy.
+    /// Whether clients and faults are active at this time.
     pub(super) fn is_busy(&self, now: u64) -> bool {
         (self.from.saturating_sub(2_000)..self.to).contains(&now)
     }
@@ -197,7 +198,7 @@ impl World {
         self.client_again(FAULTS_FROM_MS - 2_000);
     }
 
-    /// The next burst, after some time of quiet.
+    /// Schedules the next burst after a quiet period.
     pub(super) fn next_burst(&mut self) {
         let from = self.now + 20_000 + self.below(80_000);
         let long = 10_000 + self.below(30_000);
@@ -215,14 +216,14 @@ impl World {
         self.at(from, Happens::Fault);
     }
 
-    /// Whether voters may lose power just when they have voted.
+    /// Whether voters may lose power right after voting.
     pub(super) fn voters_are_hunted(&self) -> bool {
         self.faults.theme == Theme::Elections
             && self.faults.is_busy(self.now)
             && self.scenario.takeover != Takeover::Interruptions
     }
 
-    /// How long a machine takes to come back.
+    /// Returns how long a machine takes to reboot.
     pub(super) fn boot_ms(&mut self) -> u64 {
         match self.faults.theme {
             Theme::Elections => 300 + self.below(1_500),
@@ -324,7 +325,8 @@ impl World {
                 "network: partition"
             }
             Fault::Leave if !self.scenario.two_node => {
-                // Nobody answers when it asks for leave; by the time at which it goes without, somebody might again.
+                // Its graceful shutdown request gets no response; the network may be back by the
+                // time it shuts down on its own.
                 self.inflict(Fault::CutSymmetric, n, long);
                 let at = 1_000 + self.below(long);
                 self.tell(n, at, Word::Brain(node::Event::LeaveAlone));
@@ -374,7 +376,7 @@ impl World {
                     [self.below(3) as usize];
                 self.lasts(2 * long, Lasting::Device);
                 if self.faults.theme == Theme::Fencing && self.below(2) == 0 {
-                    // A node and what could fence it hang on the same switch.
+                    // The node and its fence device are connected to the same switch.
                     self.inflict(Fault::CutSymmetric, n, long);
                 }
                 "fencing: device"
@@ -397,13 +399,13 @@ impl World {
         }
     }
 
-    /// One vote at a time is taken away, and only where enough are left.
+    /// Whether this node may lose its vote: only one at a time, and only if enough voters remain.
     fn may_lose_a_vote(&self, n: usize) -> bool {
         let votes = n < self.scenario.voters as usize;
         votes && self.scenario.voters > 2 && self.faults.voteless.is_none()
     }
 
-    /// Who leads sees to it that those vote who are to vote. It takes no vote from itself.
+    /// The leader proposes the intended voter set. It never removes its own vote.
     pub(super) fn seat_voters(&mut self, n: usize) {
         if self.scenario.two_node {
             return;
@@ -422,12 +424,12 @@ impl World {
         }
     }
 
-    /// A daemon ends, and is started anew after a while.
+    /// Stops a daemon and schedules its restart.
     pub(super) fn ends(&mut self, n: usize, how: Ends) {
         self.faults.changed_at = self.now;
         if how == Ends::Left {
             self.trace(format_args!("{} has left", n + 1));
-            // Its guard goes with it.
+            // Its guard exits too.
             let mono = self.nodes[n].mono(self.now);
             self.nodes[n].watch = Watch::new(mono);
         }
@@ -484,8 +486,8 @@ impl World {
         }
     }
 
-    /// A quiet cluster loses a node, perhaps in the middle of what an administrator just asked of it: nothing excuses that it
-    /// takes long.
+    /// Permanently removes a node from a quiet cluster, possibly during an administrator's request.
+    /// With no other faults, recovery must be fast.
     pub(super) fn lose_one(&mut self) {
         let n = self.below(self.nodes.len() as u64) as usize;
         self.gone = Some((n, self.now + RECOVERED_MS));

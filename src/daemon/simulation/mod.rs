@@ -1,9 +1,11 @@
-//! Whole nodes in a simulated world: every machine of the daemon, a network, disks, agents and fence devices that fail.
-//! Enters: a seed, and a scenario.
-//! Leaves: a report: what was found wrong, what was counted, a digest of all that happened.
-//! May touch: nothing; one seed is one run, bit for bit.
+//! Deterministic simulation of whole nodes: all state machines of the daemon, with a faulty
+//! network, disks, agents and fence devices.
 //!
-//! Only in debug builds, and with the feature `simulation`.
+//! Inputs: a seed and a scenario.
+//! Outputs: a report with the first violation, counters and a digest of the trace.
+//! Side effects: none; a seed reproduces its run bit for bit.
+//!
+//! Available only in debug builds or with the `simulation` feature.
 
 mod carry;
 mod checks;
@@ -28,32 +30,32 @@ pub use world::{Counters, Work};
 use crate::seeded::{self, Bug};
 use world::World;
 
-/// What came of one seed.
+/// The result of one seed.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct Report {
     /// The seed.
     pub seed: u64,
     /// The scenario's name.
     pub scenario: &'static str,
-    /// Bursts of faults begin until then.
+    /// Bursts of faults start during this many simulated minutes.
     pub minutes: u64,
-    /// The first thing that was wrong: an invariant, and how it was violated.
+    /// The first violated invariant, and how it was violated.
     pub wrong: Option<String>,
     /// Digest of the trace.
     pub digest: u64,
     /// Simulated milliseconds.
     pub simulated_ms: u64,
-    /// What happened how often.
+    /// Event counts.
     pub counters: Counters,
-    /// What the leader spent on a recovery, in a large cluster.
+    /// The leader's CPU time during recovery, in a large cluster.
     pub work: Option<Work>,
-    /// What happened, when asked for.
+    /// The event trace, if requested.
     #[serde(skip)]
     pub trace: Vec<String>,
 }
 
 impl Report {
-    /// How to see this run again.
+    /// Returns the command that reproduces this run.
     pub fn command_line(&self) -> String {
         format!(
             "cargo run --features simulation -- lab sim --from {} --seeds 1 --scenario {} --minutes {} --trace",
@@ -62,7 +64,8 @@ impl Report {
     }
 }
 
-/// Runs one seed: bursts of faults for so many minutes, but one at least. Without a scenario the seed picks one.
+/// Runs one seed with bursts of faults for `minutes`, at least one burst. Without a scenario the
+/// seed picks one.
 pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) -> Report {
     let scenario = scenario.unwrap_or(SCENARIOS[(seed % SCENARIOS.len() as u64) as usize]);
     let mut world = World::new(seed, scenario, minutes, traced);
@@ -80,8 +83,8 @@ pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) ->
     }
 }
 
-/// The first of these seeds with which a bug, put in on purpose, is found; none if it is not. A seed that finds something
-/// without the bug, too, proves nothing.
+/// Returns the report of the first seed that detects a seeded bug, if any. Seeds that also fail
+/// without the bug are skipped.
 pub fn hunt(bug: Bug, seeds: impl IntoIterator<Item = u64>, minutes: u64) -> Option<Report> {
     let wrong = |bug: Option<Bug>, seed: u64| {
         seeded::seed(bug);

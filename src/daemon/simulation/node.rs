@@ -1,4 +1,5 @@
-//! One node: its machines, with the daemon's own brain between them (`crate::node`), and what the world makes happen to it.
+//! A simulated node: its state machines, connected by the production node state machine
+//! (`crate::node`), and the handling of simulated events.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,7 @@ use crate::raft::two_node::{Place, Seat};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, NodeName, RscId, Term};
 
-/// Who waits for the end of a write.
+/// The component that waits for a write's result.
 #[derive(Debug)]
 pub(super) enum Waiter {
     Coordinator(coordinator::WriteId),
@@ -29,7 +30,7 @@ pub(super) enum Waiter {
     Client,
 }
 
-/// A write that has no answer yet.
+/// A write that has no response yet.
 #[derive(Debug)]
 pub(super) struct Open {
     pub(super) write: Write,
@@ -37,7 +38,7 @@ pub(super) struct Open {
     pub(super) waiter: Waiter,
 }
 
-/// An order that a node has not taken yet.
+/// A command that its target has not accepted yet.
 #[derive(Debug)]
 pub(super) struct Delivery {
     pub(super) to: NodeId,
@@ -48,7 +49,7 @@ pub(super) struct Delivery {
     pub(super) refusals: u32,
 }
 
-/// One node. What is on disk and in the guard outlives its daemon.
+/// A simulated node. Disk and guard state survive daemon restarts.
 pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) name: NodeName,
@@ -58,47 +59,47 @@ pub(super) struct Node {
     pub(super) paused_until: u64,
     pub(super) offset: u64,
     pub(super) ppm: i64,
-    /// Since when this daemon runs without having been paused.
+    /// Since when the daemon has been running without a pause.
     pub(super) well_since: Option<u64>,
-    /// When it last began to act alone.
+    /// When the node last became isolated.
     pub(super) alone_since: u64,
     pub(super) calls: i64,
     pub(super) raft: Raft,
-    /// Two nodes without a witness.
+    /// State of two-node mode (no witness).
     pub(super) two_node: Option<TwoNode>,
     pub(super) seat: Option<(Seat, Place)>,
-    /// The list of voters that presence was told.
+    /// The log position of the voter set last sent to the failure detector.
     pub(super) roll: presence::Roll,
     pub(super) watch: Watch,
     pub(super) guard_busy: bool,
-    /// Counts the boots of its machine.
+    /// Number of boots of the machine.
     pub(super) boot: u64,
     /// The resources that its state machine knows to be local.
     pub(super) local: Option<node::stop_rules::LocalResources>,
-    /// When this node and each other one last had each other's ear.
+    /// When this node was last in contact with each other node.
     pub(super) met: Vec<u64>,
-    /// Since when it is without a majority, if it is.
+    /// When this node last had a majority.
     pub(super) last_ok: u64,
     pub(super) presence: presence::Machine,
-    /// What presence has on disk.
+    /// The persisted lease state.
     pub(super) note: Option<presence::Note>,
     pub(super) coordinator: coordinator::Machine,
     pub(super) executor: executor::Machine,
     pub(super) fencer: fencer::Machine,
-    /// What joins them.
+    /// The node state machine, which connects the others.
     pub(super) brain: node::Machine,
-    /// Orders of other nodes are taken.
+    /// Whether commands from other nodes are accepted.
     pub(super) takes_orders: bool,
-    /// What raft has applied here.
+    /// The CIB that Raft has applied on this node.
     pub(super) state: Cib,
     pub(super) applied: usize,
-    /// What came of each write, and the entry that it was in.
+    /// The log index and result of each write.
     pub(super) answers: BTreeMap<(u64, u64), (usize, Option<String>)>,
-    /// What is on its disk of what was applied; a daemon begins with that.
+    /// The snapshot on disk, from which a daemon starts.
     pub(super) snapshot: Option<Snapshot>,
-    /// The newest term that its machines know.
+    /// The newest term sent to the state machines.
     pub(super) term_told: Term,
-    /// Who leads, as its brain was told.
+    /// The leadership last sent to the node state machine.
     pub(super) leadership: Leadership,
     pub(super) lives: BTreeMap<NodeId, u64>,
     pub(super) open: BTreeMap<(u64, u64), Open>,
@@ -107,21 +108,21 @@ pub(super) struct Node {
     pub(super) seq: u64,
     pub(super) deliveries: BTreeMap<u64, Delivery>,
     pub(super) runs: BTreeMap<executor::RunId, (RscId, String)>,
-    /// What its decisions keep for the next one.
+    /// The policy engine's cache between runs.
     pub(super) kept: policy::Kept,
     pub(super) wakes: Wakes,
-    /// Before this moment nothing is to be done, unless a word arrives.
+    /// The node is idle until this time, unless an event arrives.
     pub(super) idle_until: u64,
 }
 
-/// The applied state as a disk has it.
+/// The applied state as stored on disk.
 #[derive(Debug, Clone)]
 pub(super) struct Snapshot {
     pub(super) state: Cib,
     pub(super) applied: usize,
 }
 
-/// When each machine wants to be woken, in the node's time.
+/// The next wake-up of each state machine, in the node's clock.
 #[derive(Debug, Default)]
 pub(super) struct Wakes {
     pub(super) presence: Mono,
@@ -129,7 +130,7 @@ pub(super) struct Wakes {
     pub(super) tick: Mono,
 }
 
-/// Timing of presence in the simulation: the product's default.
+/// Lease timing in the simulation: the production default.
 pub(super) const TIMING: presence::Timing = presence::Timing::NORMAL;
 
 impl Node {
@@ -189,16 +190,16 @@ impl Node {
         Mono(self.offset.wrapping_add(now).wrapping_add(drift))
     }
 
-    /// Moments of this node in the world's time.
+    /// Converts this node's time to simulation time.
     pub(super) fn world(&self, at: Mono) -> u64 {
         let passed = at.0.saturating_sub(self.offset);
         (passed as i64 * 1_000_000 / (1_000_000 + self.ppm)) as u64
     }
 
-    /// When time alone makes it do something, in the world's time. Its clock may be a little faster than the world's.
+    /// Returns the next timer expiry in simulation time. The node's clock may run slightly fast.
     fn next_wake(&self, now: u64) -> u64 {
         let mono = self.mono(now);
-        // What is said again is looked at each time.
+        // Pending retries are checked on every tick.
         if self.two_node.is_some() || !self.open.is_empty() || !self.deliveries.is_empty() {
             return 0;
         }
@@ -238,20 +239,21 @@ fn brain(me: NodeId, name: &NodeName, runs_resources: bool) -> node::Settings {
 }
 
 impl World {
-    /// A daemon starts on a machine that is up.
+    /// Starts a daemon on a machine that is powered on.
     pub(super) fn start_daemon(&mut self, n: usize, power_lost: bool) {
         let (incarnation, seed, jitter) = (self.draw(), self.draw(), self.below(40));
         let (now, first) = (self.now, self.first.clone());
         let runs_resources = self.runs_resources(n);
         let node = &mut self.nodes[n];
-        // A new daemon waits for a guard that is stopping what ran before; its end starts one.
+        // A new daemon waits for a guard that is stopping resources; it is started when the guard
+        // finishes.
         if node.up || !node.powered || node.guard_busy {
             return;
         }
         let mono = node.mono(now);
         node.up = true;
         self.faults.changed_at = now;
-        // Whoever was stopped was the process before.
+        // A pause applied to the previous process only.
         (node.paused_until, node.well_since) = (0, Some(now));
         node.life += 1;
         node.raft.restart(now, jitter, power_lost);
@@ -266,9 +268,8 @@ impl World {
         node.executor = executor::Machine::new(16, node.calls + 1);
         node.fencer = fencer::Machine::new(node.name.clone(), incarnation);
         node.takes_orders = false;
-        // The log is applied anew from the snapshot on, as far as the disk says that it is committed; more is learnt from
-        // the leader.
-        // A snapshot of what the disk has lost does not come back with it.
+        // The log is replayed from the snapshot up to the persisted commit index; the leader
+        // supplies the rest. A snapshot that covers entries lost from disk is discarded.
         let kept = node.raft.log.len();
         node.snapshot = node.snapshot.take().filter(|it| it.applied <= kept);
         let start = node.snapshot.clone().unwrap_or(Snapshot {
@@ -295,12 +296,12 @@ impl World {
         node.wakes = Wakes::default();
         node.idle_until = 0;
         if self.scenario.raised {
-            // It knows the level when it has applied so much of its log.
+            // The daemon learns the cluster level once it has applied enough of its log.
             let rises = self.raised_at.saturating_sub(now) + self.below(1_500);
             self.tell(n, rises, Word::Level);
         }
         self.truth_daemon_started(n);
-        // What is on disk every part of a daemon knows before its first word.
+        // Every component knows the persisted term before it sends anything.
         self.term_seen(n);
         if self.scenario.two_node {
             let life = self.draw();
@@ -323,12 +324,12 @@ impl World {
         self.apply_committed(n);
     }
 
-    /// Whether a node is more than a witness.
+    /// Whether a node runs resources, which a witness does not.
     pub(super) fn runs_resources(&self, n: usize) -> bool {
         n < self.scenario.hosts() as usize
     }
 
-    /// The daemon is gone at once, without a word.
+    /// Kills the daemon immediately, without a shutdown.
     pub(super) fn kill_daemon(&mut self, n: usize) {
         if !self.nodes[n].up {
             return;
@@ -342,7 +343,7 @@ impl World {
         }
     }
 
-    /// What a node does with a word that has arrived.
+    /// Delivers an event to a node.
     pub(super) fn word(&mut self, n: usize, word: Word) {
         self.nodes[n].idle_until = 0;
         match word {
@@ -392,7 +393,7 @@ impl World {
                 let (now, jitter) = (self.now, self.below(40));
                 let mut out = Vec::new();
                 self.nodes[n].raft.step(now, jitter, from, msg, &mut out);
-                // Everybody here knows of a newer term before its vote is answered.
+                // All local components learn of a newer term before the vote response is sent.
                 self.term_seen(n);
                 self.raft_out(n, out);
             }
@@ -431,7 +432,7 @@ impl World {
         }
     }
 
-    /// Machines that want to be woken, raft's timers, and the daemon's own tick. Mostly it is too early for all of them.
+    /// Fires the due timers of the state machines, Raft and the daemon's tick. Usually none is due.
     pub(super) fn grid(&mut self, n: usize) {
         let now = self.now;
         if now < self.nodes[n].idle_until {
@@ -492,7 +493,7 @@ impl World {
         }
     }
 
-    /// What comes to the daemon's loop from raft: what was applied, and who leads.
+    /// Delivers Raft's applied entries and leadership changes to the daemon's loop.
     pub(super) fn after(&mut self, n: usize) {
         if !self.nodes[n].up {
             return;
@@ -504,7 +505,7 @@ impl World {
         if node.raft.leadership() != node.leadership || roll != node.roll {
             self.leadership_changed(n);
             self.nodes[n].roll = roll;
-            // After the list itself.
+            // Send these after the voter set.
             for event in [presence::Event::RollSeen(roll), presence::Event::Roll(roll)] {
                 self.presence(n, event);
             }
@@ -532,7 +533,7 @@ impl World {
     }
 }
 
-/// Which list of voters a log has. The founders' stands before everything else.
+/// Returns the log position of the current voter set. The initial set precedes all entries.
 fn roll(raft: &Raft) -> presence::Roll {
     let (term, at) = raft.voters_since();
     presence::Roll {
@@ -541,7 +542,7 @@ fn roll(raft: &Raft) -> presence::Roll {
     }
 }
 
-/// Nodes are numbered from 1, and kept from 0.
+/// Converts a node ID (from 1) to an index (from 0).
 pub(super) fn index(id: NodeId) -> usize {
     id.0 as usize - 1
 }

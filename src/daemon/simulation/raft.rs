@@ -1,11 +1,13 @@
-//! A model of raft, with what the daemon relies on: one leader per term, elected by a majority whose logs are not
-//! newer; commits by a majority that has the entry on disk; a voter that heard its leader elects no other one; the
-//! term is raised before a vote is answered.
+//! A model of Raft with the properties that the daemon relies on: one leader per term, elected by a
+//! majority whose logs are not newer; entries commit once a majority has persisted them; a voter
+//! that recently heard its leader votes for no other candidate; the term is raised before a vote
+//! response is sent.
 //!
-//! Voters change in one step, by an entry that counts from when it is in the log.
+//! Membership changes are single-step, and take effect as soon as the entry is in the log.
 //!
-//! Gap: this is not openraft, and its changes of voters are not joint ones. Its clock and its random numbers cannot be replaced in the released version that we
-//! use without replacing the runtime; what is checked here is everything that stands on raft.
+//! Gap: this is not openraft, and it has no joint consensus. In the openraft release that we use,
+//! the clock and random numbers cannot be replaced without replacing the runtime. The simulation
+//! checks everything built on top of Raft.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,12 +17,12 @@ use crate::raft::{Leadership, Timing, two_node};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, Term};
 
-/// A write with its identity: who, and which of its writes.
+/// A write, identified by its client and sequence number.
 #[derive(Debug, Clone)]
 pub(super) struct Write {
     pub(super) client: u64,
     pub(super) seq: u64,
-    /// The term it is good for, if for one only.
+    /// The only term in which the write is valid, if it is restricted.
     pub(super) term: Option<u64>,
     pub(super) command: Command,
 }
@@ -30,9 +32,10 @@ pub(super) struct Write {
 pub(super) struct Entry {
     pub(super) term: u64,
     pub(super) write: Option<Write>,
-    /// Who votes from here on.
+    /// The voter set from this entry on.
     voters: Option<Vec<NodeId>>,
-    /// The only voter made itself that, on its own disk: it needs nobody for it.
+    /// Whether a node made itself the sole voter with this entry, on its own disk and without a
+    /// quorum.
     is_alone: bool,
 }
 
@@ -52,7 +55,7 @@ impl Entry {
     }
 }
 
-/// What voters say to each other.
+/// A Raft message.
 #[derive(Debug, Clone)]
 pub(super) enum Msg {
     Vote {
@@ -86,24 +89,25 @@ enum Role {
 #[derive(Debug)]
 pub(super) struct Raft {
     me: NodeId,
-    /// Who votes before the log says otherwise.
+    /// The initial voter set.
     founders: Vec<NodeId>,
-    /// Who votes, as the newest such entry says, be it committed or not; and the length of the log up to it.
+    /// The voter set from the newest membership entry, committed or not, and the log length up to
+    /// that entry.
     voters: Vec<NodeId>,
     voters_at: usize,
-    /// Nothing goes out or in, and nobody is elected: of two nodes, it is not known which one is dead.
+    /// Blocks all messages and elections while, in two-node mode, it is unknown which node is dead.
     pub(super) shut: bool,
-    /// Voters, and those that only learn.
+    /// Voters and learners.
     members: Vec<NodeId>,
     timing: Timing,
     pub(super) term: u64,
     voted: Option<NodeId>,
     pub(super) log: Vec<Arc<Entry>>,
-    /// Entries on disk, and which disk write may still count.
+    /// Number of persisted entries, and the generation that identifies valid disk writes.
     synced: usize,
     pub(super) generation: u64,
     pub(super) commit: usize,
-    /// How far its disk says that entries are committed: as far as was known when something was last written there.
+    /// The persisted commit index, as of the last disk write.
     noted: usize,
     role: Role,
     leader: Option<NodeId>,
@@ -115,22 +119,22 @@ pub(super) struct Raft {
     elect_at: u64,
     beat_at: u64,
     owed: Option<(NodeId, usize)>,
-    /// Something was proposed and has not gone out.
+    /// Whether a proposal is waiting to be sent.
     soon: bool,
 }
 
-/// What leaves a step.
+/// An output of a step.
 #[derive(Debug)]
 pub(super) enum Out {
     Send(NodeId, Msg),
-    /// Put the log up to here on disk.
+    /// Persist the log up to this length.
     Sync(usize),
     /// Something was proposed: flush in a moment.
     Soon,
 }
 
 impl Msg {
-    /// The term in which it is said.
+    /// Returns the message's term.
     pub(super) fn term(&self) -> u64 {
         match self {
             Msg::Vote { term, .. }
@@ -172,7 +176,7 @@ impl Raft {
         }
     }
 
-    /// What a new daemon finds on disk. A machine that lost power has lost what was not synced.
+    /// Restores the state that a new daemon finds on disk. A power loss discards unsynced entries.
     pub(super) fn restart(&mut self, now: u64, jitter: u64, power_lost: bool) {
         if power_lost {
             self.truncate(self.synced);
@@ -181,14 +185,14 @@ impl Raft {
                 self.term = self.log.last().map_or(0, |e| e.term);
             }
         } else {
-            // The kernel has it, and the store syncs what it finds before it answers.
+            // The entries are in the page cache, and the store syncs them before it responds.
             self.synced = self.log.len();
         }
         self.commit = self.noted.min(self.log.len());
         self.begin(now, jitter);
     }
 
-    /// It knows of no leader, and what its disk was doing is of no use any more.
+    /// Resets to a follower without a leader, and invalidates disk writes in flight.
     fn begin(&mut self, now: u64, jitter: u64) {
         self.generation += 1;
         self.role = Role::Follower;
@@ -199,7 +203,8 @@ impl Raft {
         self.later(now, jitter);
     }
 
-    /// The log that it has, with an entry that makes this node the only voter: in one write with a term that nobody has seen.
+    /// Appends an entry that makes this node the sole voter, atomically with a previously unused
+    /// term.
     pub(super) fn go_on_alone(&mut self, now: u64, jitter: u64, peers_term: u64) {
         self.term = two_node::next_term(self.term, peers_term);
         self.voted = Some(self.me);
@@ -228,7 +233,7 @@ impl Raft {
         }
     }
 
-    /// Who votes as so much of the log has it, and where that is said.
+    /// Returns the voter set according to the first `upto` entries, and its log position.
     fn voters_in(&self, upto: usize) -> (Vec<NodeId>, usize) {
         let said = self.log[..upto].iter().rposition(|e| e.voters.is_some());
         let voters = said.and_then(|at| Some((self.log[at].voters.clone()?, at + 1)));
@@ -239,7 +244,7 @@ impl Raft {
         &self.voters
     }
 
-    /// Term and place of the entry that says who votes.
+    /// Returns the term and position of the current membership entry.
     pub(super) fn voters_since(&self) -> (u64, usize) {
         match self.voters_at.checked_sub(1) {
             Some(at) => (self.log[at].term, self.voters_at),
@@ -247,7 +252,8 @@ impl Raft {
         }
     }
 
-    /// Whether this leader may have others vote now: the last change, and its own term, have to be committed.
+    /// Whether this leader may change the voter set: the previous change and an entry of its own
+    /// term must be committed.
     pub(super) fn may_seat(&self, wanted: &[NodeId]) -> bool {
         self.leadership().mine && self.commit >= self.voters_at && self.voters != wanted
     }
@@ -256,12 +262,12 @@ impl Raft {
         self.voters_at <= self.synced
     }
 
-    /// Who votes as the disk has it.
+    /// Returns the persisted voter set.
     pub(super) fn voters_on_disk(&self) -> Vec<NodeId> {
         self.voters_in(self.synced.min(self.log.len())).0
     }
 
-    /// Where it stands, for whoever looks for the cause of a finding.
+    /// Describes the state, for debugging a violation.
     pub(super) fn told(&self) -> String {
         format!(
             "{:?} of term {}, shut {}, log {:?} with {} on disk and {} committed, voters {:?} since {:?}, elects at {}",
@@ -277,7 +283,7 @@ impl Raft {
         )
     }
 
-    /// How much of a leader's log another node has.
+    /// Returns the leader's match index for another node.
     pub(super) fn has(&self, node: NodeId) -> Option<usize> {
         self.matched.get(&node).copied()
     }
@@ -290,7 +296,7 @@ impl Raft {
         }
     }
 
-    /// When time alone makes it do something.
+    /// Returns the next timer expiry.
     pub(super) fn wakes_at(&self) -> u64 {
         match self.role {
             Role::Leader => self.beat_at,
@@ -302,7 +308,7 @@ impl Raft {
         self.leader
     }
 
-    /// Whether this node takes itself for the leader, and its term.
+    /// Returns this node's term if it considers itself the leader.
     pub(super) fn reigns(&self) -> Option<u64> {
         (self.role == Role::Leader && !self.shut).then_some(self.term)
     }
@@ -357,8 +363,9 @@ impl Raft {
         }
     }
 
-    /// Who has no vote does not stand, as with openraft. There voters change by way of both lists; here one that has read of the
-    /// loss of its vote may be the only one with the newest log, and is needed until that is committed.
+    /// Whether this node may stand for election. Non-voters do not, as in openraft. Without joint
+    /// consensus, however, a node that has appended its own removal may be the only one with the
+    /// newest log, and is needed until that entry commits.
     fn may_stand(&self) -> bool {
         let said = self.voters_at.checked_sub(1).map(|at| &self.log[at]);
         let is_needed = self.commit < self.voters_at && said.is_some_and(|entry| !entry.is_alone);
@@ -402,21 +409,21 @@ impl Raft {
         }
     }
 
-    /// Takes an entry, if this node leads.
+    /// Appends an entry if this node is the leader.
     pub(super) fn propose(&mut self, entry: Entry, out: &mut Vec<Out>) -> bool {
         if self.role != Role::Leader || self.shut {
             return false;
         }
         let term = self.term;
         self.push(Arc::new(Entry { term, ..entry }));
-        // What is proposed at the same time goes out together.
+        // Concurrent proposals are sent in one batch.
         if !std::mem::replace(&mut self.soon, true) {
             out.push(Out::Soon);
         }
         true
     }
 
-    /// What was proposed goes out.
+    /// Persists and sends the pending proposals.
     pub(super) fn flush(&mut self, now: u64, out: &mut Vec<Out>) {
         self.soon = false;
         if self.role == Role::Leader && !self.shut {
@@ -425,7 +432,7 @@ impl Raft {
         }
     }
 
-    /// A disk write ended, before which so much was known to be committed.
+    /// Handles a completed disk write, which also persisted the commit index `committed`.
     pub(super) fn synced(
         &mut self,
         generation: u64,
@@ -479,7 +486,8 @@ impl Raft {
     ) {
         match msg {
             Msg::Vote { term, last } => {
-                // A voter that heard its leader lately elects no other one, and learns of no term.
+                // A voter that recently heard its leader ignores vote requests, including their
+                // term.
                 let bound = self.role == Role::Leader
                     || self.leader.is_some() && now < self.heard_at + self.timing.lease_ms;
                 if bound && !seeded(Bug::VoteWithinLease) {
@@ -554,7 +562,7 @@ impl Raft {
                         }
                     }
                 }
-                // Perhaps it has a vote only now, or no longer.
+                // The entries may have added or removed this node's vote.
                 self.later(now, jitter);
                 if self.log.len() > upto && seeded(Bug::TruncateOnAppend) {
                     self.truncate(upto);
@@ -625,7 +633,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_vote_does_not_stand_for_election_and_who_gets_one_does() {
+    fn only_voters_stand_for_election() {
         let both = [LEADER, NodeId(2)];
         let mut raft = Raft::new(NodeId(2), both.to_vec(), both.to_vec());
         let mut out = Vec::new();
@@ -639,7 +647,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_left_behind_by_the_other_of_two_does_not_stand() {
+    fn superseded_peer_does_not_stand_for_election() {
         let both = [LEADER, NodeId(2)];
         let mut alone = Raft::new(LEADER, both.to_vec(), both.to_vec());
         alone.go_on_alone(0, 0, 0);
@@ -657,7 +665,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_have_the_newest_log_stands_until_the_loss_of_its_vote_is_committed() {
+    fn removed_voter_stands_until_its_removal_is_committed() {
         let mut raft = Raft::new(NodeId(2), vec![LEADER, NodeId(2)], vec![LEADER, NodeId(2)]);
         let mut out = Vec::new();
         raft.restart(0, 0, false);

@@ -1,20 +1,20 @@
-//! What users of the cluster write, as commands: somebody counts, an operator puts nodes into standby and moves resources.
+//! The CIB writes of simulated clients: counter increments, standby and resource moves.
 
 use crate::cib::{Cib, Command, Op, Target};
 use crate::xml::Element;
 
-/// The operator's own constraint, and set of attributes.
+/// IDs of the operator's constraint and attribute set.
 const MOVE: &str = "operator-move";
 const STANDBY: &str = "operator-standby";
-/// What is counted, and where.
+/// Name and ID of the counter property.
 pub(super) const COUNTER: &str = "client-counter";
 
-/// A node is to run nothing for a while, or may run something again.
+/// Sets or clears a node's temporary standby.
 pub(super) fn standby(n: usize, value: &str) -> Command {
     with_standby(n, STANDBY, value)
 }
 
-/// A node is to run nothing, for good.
+/// Puts a node in standby permanently.
 pub(super) fn leaves(n: usize) -> Command {
     with_standby(n, "last-standby", "on")
 }
@@ -35,7 +35,7 @@ fn with_standby(n: usize, id: &str, value: &str) -> Command {
     Command::modify("nodes", node)
 }
 
-/// A resource is to run on this node.
+/// Moves a resource to this node.
 pub(super) fn moved(rsc: &str, n: usize) -> Command {
     let constraint = Element::new("rsc_location")
         .with("id", MOVE)
@@ -45,7 +45,7 @@ pub(super) fn moved(rsc: &str, n: usize) -> Command {
     Command::modify("constraints", constraint).or_create()
 }
 
-/// Ends all that the operator did, but for who leaves for good.
+/// Reverts all operator changes except a permanent standby.
 pub(super) fn take_back() -> Command {
     let every =
         format!("//rsc_location[@id='{MOVE}']|//instance_attributes[starts-with(@id,'{STANDBY}')]");
@@ -54,14 +54,14 @@ pub(super) fn take_back() -> Command {
     command
 }
 
-/// Whether nothing is left of what the operator did.
+/// Whether all operator changes have been reverted.
 pub(super) fn is_taken_back(cib: &Cib) -> bool {
     let all = cib.root().descendants();
     all.filter_map(Element::id)
         .all(|id| id != MOVE && !id.starts_with(STANDBY))
 }
 
-/// Adds one to what is there: a write that is applied twice, or not at all, shows.
+/// Increments the counter, which exposes writes that are lost or applied twice.
 pub(super) fn count() -> Command {
     let pair = Element::new("nvpair")
         .with("id", COUNTER)
@@ -76,7 +76,7 @@ pub(super) fn count() -> Command {
     command
 }
 
-/// Whether a write adds one to the client's counter.
+/// Whether a write increments the client's counter.
 pub(super) fn counts(command: &Command) -> bool {
     let named = |input: &Element| input.descendants().any(|e| e.id() == Some(COUNTER));
     command.flags.from_zero && command.input.as_ref().is_some_and(named)

@@ -1,4 +1,4 @@
-//! The cluster at rest: whether it is, and what must hold then.
+//! Checks whether the cluster has settled, and the invariants that must hold then.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::policy;
 use crate::raft::two_node::Phase;
 
 impl World {
-    /// All nodes but one that is not to come back.
+    /// Returns all nodes except a permanently lost one.
     fn living(&self) -> impl Iterator<Item = &super::node::Node> {
         let living = self
             .nodes
@@ -19,7 +19,7 @@ impl World {
         living.map(|(_, node)| node)
     }
 
-    /// Why the cluster is not at rest, if it is not.
+    /// Returns why the cluster has not settled, or `None` if it has.
     pub(super) fn unsettled(&self) -> Option<String> {
         let leaders: Vec<_> = (0..self.nodes.len())
             .filter(|n| {
@@ -79,7 +79,7 @@ impl World {
         None
     }
 
-    /// S5, S6 and L2, when all is quiet.
+    /// Checks S5, S6 and L2 once the cluster has settled.
     pub(super) fn check_end(&mut self) -> Option<String> {
         let any = self.living().next()?;
         let longest = self.living().map(|n| n.applied).max()?;

@@ -1,35 +1,36 @@
-//! What runs in the simulated cluster.
+//! The simulated cluster configurations.
 
 use std::fmt::Write as _;
 
-/// A cluster and what it has to run.
+/// A simulated cluster and its resources.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Scenario {
     /// Its name on the command line.
     pub name: &'static str,
-    /// Nodes.
+    /// Number of nodes.
     pub nodes: u32,
-    /// How many of them vote, the first ones.
+    /// Number of voters, which are the first nodes.
     pub voters: u32,
-    /// The last node only votes, and runs nothing.
+    /// Whether the last node is a witness.
     pub witness: bool,
-    /// Two voters, of which one may go on alone when it has fenced the other.
+    /// Two-node mode: one voter may continue alone after fencing the other.
     pub two_node: bool,
-    /// There is a fence device.
+    /// Whether there is a fence device.
     pub fencing: bool,
-    /// There is a promotable clone.
+    /// Whether there is a promotable clone.
     pub stateful: bool,
-    /// A node that is cut off goes on with what it runs.
+    /// Whether an isolated node keeps its resources running (`no-quorum-policy=freeze`).
     pub freeze: bool,
-    /// How many resources there are beside the usual ones. Where there are any, nothing goes wrong but the loss of one node.
+    /// Number of additional resources. If there are any, the only fault is the loss of one node.
     pub more: u32,
-    /// Who leads grants the leases, until the cluster learns that voters promise them, in the midst of everything.
+    /// Whether the cluster level is raised during the run, switching from leader-granted to
+    /// voter-granted leases.
     pub raised: bool,
-    /// Whether the cluster is at level 3, and what it faces there.
+    /// Whether the cluster is at level 3, and which faults it gets there.
     pub takeover: Takeover,
 }
 
-/// What a scenario asks of the loss timeout, the ownership record and stop budgets.
+/// How a scenario exercises the loss timeout, the ownership record and stop budgets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Takeover {
     /// They are not in use, as during a rolling upgrade.
@@ -50,7 +51,7 @@ impl Takeover {
     }
 }
 
-/// Three nodes without anything special.
+/// The base scenario: three voters.
 const THREE: Scenario = Scenario {
     name: "three",
     nodes: 3,
@@ -218,11 +219,11 @@ const HUNDRED: Scenario = Scenario {
     ..THREE
 };
 
-/// Resources of which there may be one instance.
+/// Resources that must never be active on more than one node.
 const SINGLE: [&str; 4] = ["alpha", "beta", "web", "vip"];
 
 impl Scenario {
-    /// The scenario of this name.
+    /// Returns the scenario with this name.
     pub fn named(name: &str) -> Option<Self> {
         let mut all = SCENARIOS
             .into_iter()
@@ -231,17 +232,17 @@ impl Scenario {
         all.find(|s| s.name == name)
     }
 
-    /// How many nodes run resources, the first ones.
+    /// Returns the number of nodes that run resources, which are the first nodes.
     pub(super) fn hosts(&self) -> u32 {
         self.nodes - u32::from(self.witness)
     }
 
-    /// Whether there may be one instance of a resource.
+    /// Whether a resource must never be active on more than one node.
     pub(super) fn is_single(&self, rsc: &str) -> bool {
         SINGLE.contains(&rsc) || [ADDRESS, EXTERNAL].contains(&rsc) || rsc.starts_with("more")
     }
 
-    /// All resources of which there is one instance.
+    /// Returns all single-instance resources.
     pub(super) fn singles(&self) -> impl Iterator<Item = String> + use<> {
         let more = (0..self.more).map(|n| format!("more{n}"));
         let address = self.takeover.has_faults().then_some(ADDRESS);
@@ -254,7 +255,7 @@ impl Scenario {
             .chain(more)
     }
 
-    /// The document that the cluster begins with.
+    /// Returns the initial CIB.
     pub(super) fn cib(&self) -> String {
         let primitive = |id: &str, kind: &str| {
             format!(
@@ -326,7 +327,7 @@ impl Scenario {
             </configuration><status/></cib>"#,
             self.fencing,
             if self.freeze { "freeze" } else { "stop" },
-            // A hundred thousand probes are not what this is about.
+            // Skip startup probes in large clusters, where there would be a hundred thousand.
             self.more == 0
         )
     }

@@ -1,5 +1,5 @@
-//! What must hold of terms and lives: who may lead, who may order, and for how long an order is good. All of it by what
-//! was really said and done, in the order in which it was.
+//! Invariants on terms and incarnations: which node may lead and issue commands, and how long a
+//! command stays valid. They are checked against the actual sequence of messages and actions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,8 @@ use crate::coordinator::Authority;
 use crate::executor;
 use crate::terms::{NodeName, Term};
 
-/// An order for an executor: for which node, resource and task, of which term, and given in which life of the node.
+/// A command for an executor: its node, resource and task, its term, and the node's incarnation
+/// when it was issued.
 #[derive(Debug)]
 pub(super) struct Asked {
     place: (usize, String, String),
@@ -17,40 +18,40 @@ pub(super) struct Asked {
     life: u64,
 }
 
-/// What has been seen of terms and lives.
+/// The observed history of terms and incarnations.
 #[derive(Debug, Default)]
 pub(super) struct Terms {
-    /// Who leads in each term.
+    /// The leader of each term.
     leaders: BTreeMap<u64, usize>,
-    /// When each node last led.
+    /// When each node was last the leader.
     led_at: BTreeMap<usize, u64>,
-    /// The newest term that each node has spoken in.
+    /// The newest term in which each node has sent a message.
     spoken: BTreeMap<usize, u64>,
-    /// In which life its node was when an order was given, by the order's name.
+    /// The target's incarnation when each command was issued, by transition key.
     given: BTreeMap<String, u64>,
-    /// Term and life of orders that were taken and have not begun, by node, resource and task.
+    /// Term and incarnation of accepted commands that have not started, by node, resource and task.
     taken: BTreeMap<(usize, String, String), (u64, u64)>,
     /// The newest term of a node that began a start.
     pub(super) newest_start: u64,
-    /// The newest term in which fencing of each node was ordered.
+    /// The newest term in which fencing of each node was requested.
     fencing: BTreeMap<usize, u64>,
-    /// Whom each coordinator has had fenced since it has its authority.
+    /// The nodes whose fencing each coordinator has requested since it gained its authority.
     asked_for: BTreeSet<(usize, usize)>,
-    /// Deaths that a coordinator was told of: who was told, and of whose life.
+    /// The incarnation that was reported dead, by coordinator and fenced node.
     told_dead: BTreeMap<(usize, usize), u64>,
-    /// The incarnation in which a node lived last, as another's coordinator was told.
+    /// The last incarnation that was reported alive, by coordinator and node.
     heard: BTreeMap<(usize, usize), u64>,
-    /// Entries in the longest log, and when that was.
+    /// Length of the longest log, and when it was sampled.
     log: (usize, u64),
 }
 
-/// So long after the last change in the network everybody knows who leads.
+/// Time after the last network change by which all nodes know the leader.
 const CALM_MS: u64 = 1_500;
-/// A log does not grow by more than this in ten seconds.
+/// Maximum log growth in ten seconds.
 const MOST_ENTRIES: usize = 4_000;
 
 impl World {
-    /// S7: nobody speaks in an older term than before, whatever it has lost in between.
+    /// S7: a node never sends a message with an older term than before, even after a crash.
     pub(super) fn check_spoken(&mut self, n: usize, msg: &Msg) {
         let spoken = self.checks.terms.spoken.entry(n).or_default();
         let (before, now) = (*spoken, msg.term());
@@ -93,15 +94,16 @@ impl World {
         }
     }
 
-    /// The node that led before, and when it last did: perhaps the same one.
+    /// Checks that a healthy leader was not deposed. `before` is the previous leader, possibly the
+    /// same node, and `led_at` is when it last led.
     fn check_deposed(&mut self, (before, led_at): (usize, u64), n: usize, term: u64) {
         let now = self.now;
-        // What a change in the network does to a leader is done by then.
+        // By then a network change has had its full effect on the leader.
         let calm = |since: u64| since + CALM_MS < led_at;
         let all_calm = self.faults.network_is_well(led_at)
             && calm(self.faults.changed_at)
             && (self.nodes.iter()).all(|node| calm(node.paused_until));
-        // Of two, the one that led goes on in a new term without its peer.
+        // In two-node mode, the leader continues in a new term without its peer.
         if all_calm
             && !self.scenario.two_node
             && now < led_at + CALM_MS
@@ -115,7 +117,7 @@ impl World {
         }
     }
 
-    /// Whether a node can talk to more than half of the voters, itself among them.
+    /// Whether a node can reach a majority of voters, including itself.
     pub(super) fn reaches_majority(&self, n: usize) -> bool {
         let voters = self.nodes[n].raft.voters();
         let reached = voters.iter().map(|id| id.0 as usize - 1);
@@ -123,7 +125,7 @@ impl World {
         reached.count() > voters.len() / 2
     }
 
-    /// L5: nothing grows for ever.
+    /// L5: nothing grows without bound.
     pub(super) fn check_growth(&mut self) {
         let longest = self.nodes.iter().map(|node| node.raft.log.len()).max();
         let longest = longest.unwrap_or(0);
@@ -139,7 +141,7 @@ impl World {
         }
     }
 
-    /// A coordinator gives an order.
+    /// Records that a coordinator issued a command.
     pub(super) fn given(&mut self, to: usize, command: &executor::Command) {
         if let executor::Command::Execute(order) = command {
             let life = self.nodes[to].life;
@@ -148,7 +150,7 @@ impl World {
         }
     }
 
-    /// What an executor is asked to do, once.
+    /// Returns the non-recurring operation that an executor event requests, if any.
     pub(super) fn asked(&self, n: usize, event: &executor::Event) -> Option<Asked> {
         let executor::Event::Command(command) = event else {
             return None;
@@ -164,23 +166,24 @@ impl World {
         })
     }
 
-    /// It has not refused.
+    /// Records that the executor accepted a command.
     pub(super) fn taken(&mut self, asked: Asked) {
         let (term, life) = (asked.term, asked.life);
-        // Of two, the better excuse counts.
+        // Of two commands for the same operation, keep the newer term and incarnation.
         let have = self.checks.terms.taken.entry(asked.place);
         let have = have.or_insert((term, life));
         *have = (have.0.max(term), have.1.max(life));
     }
 
-    /// S7 and S10: what begins was ordered by no deposed coordinator, and not to an earlier life of its node.
+    /// S7 and S10: no operation starts on a command from a deposed coordinator, or for an earlier
+    /// incarnation.
     pub(super) fn check_order(&mut self, n: usize, rsc: &str, task: &str) {
         let key = (n, rsc.to_owned(), task.to_owned());
         let Some((term, life)) = self.checks.terms.taken.remove(&key) else {
             return;
         };
         let (newest, now) = (self.checks.terms.newest_start, self.now);
-        // Alone, a node goes by its own orders.
+        // An isolated node follows its own commands.
         if term < newest && !self.nodes[n].brain.is_alone() {
             self.checks.violated(format!(
                 "S7: h{} begins {task} {rsc} at {now} on an order of term {}, after a node did so in term {newest}",
@@ -196,7 +199,7 @@ impl World {
         }
     }
 
-    /// A coordinator's order to fence a node is on its way.
+    /// Records that a coordinator sent a fencing request.
     pub(super) fn fencing_ordered(&mut self, term: Term, target: &NodeName) {
         if let Some(victim) = self.nodes.iter().position(|m| m.name == *target) {
             let newest = self.checks.terms.fencing.entry(victim).or_default();
@@ -204,7 +207,8 @@ impl World {
         }
     }
 
-    /// A coordinator wants a node fenced. S4: not one of whose death it was told, and which has not lived since.
+    /// Records a fencing decision. S4: a coordinator does not fence a node that was reported dead
+    /// to it and has not restarted since.
     pub(super) fn fencing_decided(&mut self, n: usize, target: &NodeName) {
         let Some(victim) = self.nodes.iter().position(|m| m.name == *target) else {
             return;
@@ -220,7 +224,8 @@ impl World {
         }
     }
 
-    /// A coordinator is told that a node is dead, and it is. What an earlier reign of it asked for is not its own.
+    /// Records that a coordinator was correctly notified of a node's death. Requests made under an
+    /// earlier authority do not count.
     pub(super) fn told_dead(&mut self, n: usize, target: &NodeName) {
         let leads = matches!(self.nodes[n].brain.authority(), Authority::Leader(_));
         let asked_for = &self.checks.terms.asked_for;
@@ -234,28 +239,29 @@ impl World {
         }
     }
 
-    /// What a coordinator was told it has forgotten with its authority, and in which life it heard others: what came before
-    /// says nothing about what its reign knows.
+    /// Clears a coordinator's recorded deaths and incarnations when its authority changes, since it
+    /// forgets them too.
     pub(super) fn forgets_deaths(&mut self, n: usize) {
         self.checks.terms.heard.retain(|(m, _), _| *m != n);
         self.checks.terms.told_dead.retain(|(m, _), _| *m != n);
         self.checks.terms.asked_for.retain(|(m, _)| *m != n);
     }
 
-    /// A coordinator is told that a node lives. The last words of a life that nobody had heard of may come after its death.
+    /// Records that a coordinator was notified of a live node. The last messages of a previously
+    /// unseen incarnation may arrive after its death.
     pub(super) fn heard_life(&mut self, n: usize, from: usize, incarnation: u64) {
         let terms = &mut self.checks.terms;
         if terms.heard.insert((n, from), incarnation) != Some(incarnation) {
             terms.told_dead.remove(&(n, from));
-            // Whether the shot that is under way hits the new life nobody can say.
+            // It is unknown whether the fencing in progress hits the new incarnation.
             terms.asked_for.remove(&(n, from));
         }
     }
 
-    /// S4: a device works only for whoever coordinates now.
+    /// S4: a fence device acts only for the current coordinator.
     pub(super) fn check_shot(&mut self, n: usize, victim: usize) {
         if self.scenario.two_node {
-            return; // No term gives that right there, but having met the peer: see `check_sole`.
+            return; // Two-node mode: having met the peer authorizes fencing, not a term; see `check_sole`.
         }
         let newest = self.checks.terms.newest_start;
         let knows = self.nodes[n].raft.term;

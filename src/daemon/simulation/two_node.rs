@@ -1,6 +1,6 @@
-//! Two nodes without a witness: the real machine of `raft/two_node` over the model of raft, with questions that are lost or
-//! arrive late, fence devices that lie, and disks that take their time. What `raft/survivor` does with tokio and openraft is
-//! done here with the world's own means.
+//! Two-node mode (no witness): the production state machine from `raft/two_node` on the Raft model,
+//! with lost and delayed messages, unreliable fence devices and slow disks. This module replaces
+//! the tokio and openraft driver in `raft/survivor`.
 
 use super::raft::Entry;
 use super::world::{Net, Word, World};
@@ -9,25 +9,25 @@ use crate::raft::two_node::{Effect, Event, Hello, Machine, Phase, Place, Proof, 
 use crate::raft::{Loss, Timing, Want};
 use crate::terms::NodeId;
 
-/// After a fencing that failed, before the next attempt.
+/// Delay before a failed fencing is retried.
 const AGAIN_MS: u64 = 5_000;
-/// A peer that is to vote again must have answered within this time.
+/// A peer regains its vote only if it has responded within this time.
 const FRESH_MS: u64 = 1_000;
 /// A learner this close behind the leader's log may vote.
 const CLOSE: usize = 100;
 
-/// What a node of two has beside raft; none in other scenarios.
+/// A node's two-node state, in addition to Raft. Other scenarios have none.
 #[derive(Debug)]
 pub(super) struct TwoNode {
     machine: Machine,
-    /// This daemon, among all that there ever were.
+    /// The unique incarnation of this daemon.
     life: u64,
-    /// When the peer last answered, or was heard by raft.
+    /// When Raft last heard from the peer, and when the peer last responded.
     heard_at: u64,
     answered_at: u64,
     looked_at: u64,
     peers_term: u64,
-    /// The peer led when it was last heard.
+    /// Whether the peer was the leader when it was last heard from.
     led: bool,
     failed_at: Option<u64>,
     proof: Option<Proof>,
@@ -50,17 +50,17 @@ impl TwoNode {
         }
     }
 
-    /// Where this node stands.
+    /// Returns this node's phase.
     pub(super) fn phase(&self) -> Phase {
         self.machine.phase()
     }
 }
 
-/// One node to the other.
+/// A hello request or response between the two nodes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Greeting {
     hello: Hello,
-    /// For an answer: which life asked, and when.
+    /// For a response: the incarnation that sent the request, and when.
     answers: Option<(u64, u64)>,
     asked_at: u64,
 }
@@ -70,7 +70,7 @@ fn silence_ms(timing: &Timing) -> u64 {
 }
 
 impl World {
-    /// Where the log of a node seats it.
+    /// Returns a node's role in the voter set of its log, and the position of that entry.
     fn seat(&self, n: usize) -> (Seat, Place) {
         let raft = &self.nodes[n].raft;
         let me = self.nodes[n].id;
@@ -88,7 +88,7 @@ impl World {
         (seat, place)
     }
 
-    /// What a node says of itself.
+    /// Builds a node's hello message.
     fn hello(&self, n: usize) -> Option<Hello> {
         let raft = &self.nodes[n].raft;
         let mut hello = self.nodes[n].two_node.as_ref()?.machine.hello(raft.term);
@@ -98,7 +98,7 @@ impl World {
         Some(hello)
     }
 
-    /// Said to the machine where it changed.
+    /// Notifies the state machine if the node's role in the voter set has changed.
     pub(super) fn reseat(&mut self, n: usize) {
         if self.nodes[n].two_node.is_none() {
             return;
@@ -117,7 +117,7 @@ impl World {
         };
         let before = two.machine.phase();
         let mut effects = Vec::new();
-        // Only a person's word can be refused, and there is no person here.
+        // Only a manual confirmation can be rejected, and the simulation sends none.
         let _ = two.machine.step(event, &mut effects);
         let after = two.machine.phase();
         if after == Phase::Together && before != Phase::Fencing {
@@ -145,7 +145,7 @@ impl World {
         }
     }
 
-    /// Raft wants the peer dead.
+    /// Fences the peer on Raft's request.
     pub(super) fn fence_peer(&mut self, n: usize, number: u64) {
         let (peer, two) = (self.nodes[1 - n].id, self.nodes[n].two_node.as_ref());
         let led = two.is_some_and(|two| two.led);
@@ -154,7 +154,7 @@ impl World {
         self.brain(n, node::Event::Want(want));
     }
 
-    /// A fencing that was raft's wish has ended.
+    /// Handles the result of a fencing that Raft requested.
     pub(super) fn peer_fenced(
         &mut self,
         n: usize,
@@ -181,7 +181,7 @@ impl World {
         self.two_step(n, Event::ProofWritten);
     }
 
-    /// The decision is on disk, and raft starts on it.
+    /// Restarts Raft as the sole voter once the decision is persisted.
     pub(super) fn go_on_alone(&mut self, n: usize) {
         let (now, jitter) = (self.now, self.below(40));
         let Some(two) = &self.nodes[n].two_node else {
@@ -194,7 +194,7 @@ impl World {
         self.reseat(n);
     }
 
-    /// Asks the peer, and judges its silence.
+    /// Sends a hello to the peer and checks whether it has timed out.
     pub(super) fn two_node_tick(&mut self, n: usize) {
         let (now, timing) = (self.now, Timing::default());
         let Some(two) = &mut self.nodes[n].two_node else {
@@ -203,7 +203,7 @@ impl World {
         if now < two.looked_at + timing.heartbeat_ms {
             return;
         }
-        // A loop that slept has heard nobody, and so may judge nobody.
+        // A loop that stalled could not receive responses, so it must not declare a timeout.
         if now - two.looked_at > silence_ms(&timing) / 2 {
             two.answered_at = now;
         }
@@ -231,7 +231,7 @@ impl World {
         self.take_in(n);
     }
 
-    /// A sole voter that leads makes its peer a voter again, when that is there and has the log.
+    /// A leading sole voter restores its peer's vote once the peer is responsive and has caught up.
     fn take_in(&mut self, n: usize) {
         let (me, peer) = (self.nodes[n].id, self.nodes[1 - n].id);
         let raft = &self.nodes[n].raft;
@@ -251,7 +251,7 @@ impl World {
         }
     }
 
-    /// The peer asks, or answers.
+    /// Handles a hello request or response from the peer.
     pub(super) fn heard_hello(&mut self, n: usize, from: NodeId, word: Greeting) {
         let now = self.now;
         self.reseat(n);
@@ -259,7 +259,7 @@ impl World {
             return;
         };
         if let Some((life, asked_at)) = word.answers {
-            // An answer is for whoever asked, and not for long.
+            // Ignore responses to another incarnation, and stale ones.
             if life != two.life || now >= asked_at + Timing::default().lease_ms {
                 return;
             }
@@ -290,7 +290,7 @@ impl World {
         }
     }
 
-    /// Raft has heard the peer.
+    /// Records that Raft heard from the peer.
     pub(super) fn raft_hears(&mut self, n: usize) {
         let now = self.now;
         if let Some(two) = &mut self.nodes[n].two_node {
@@ -298,7 +298,7 @@ impl World {
         }
     }
 
-    /// The peer without which a node went on, as its raft says.
+    /// Returns the lost peer of a node that continued alone.
     pub(super) fn lost_peer(&self, n: usize) -> Option<Loss> {
         let two = self.nodes[n].two_node.as_ref()?;
         let by = two.proof.as_ref()?.by().to_owned();
@@ -309,7 +309,7 @@ impl World {
         })
     }
 
-    /// Never two sole voters: as the disks have it, whoever is up.
+    /// Checks that the disks never show two sole voters, whichever nodes are up.
     fn check_sole(&mut self, n: usize) {
         let peer = &self.nodes[1 - n];
         if peer.raft.voters_on_disk() == [peer.id] {

@@ -1,5 +1,5 @@
-//! The world: one queue of what happens when, a network, clocks, disks, power, and whatever goes wrong with them.
-//! Everything is drawn from one seed, so that one seed is one run.
+//! The simulated world: one event queue, a network, clocks, disks, power, and their faults. All
+//! randomness derives from one seed, so a seed determines its run.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -20,7 +20,7 @@ use crate::raft::two_node::Proof;
 use crate::terms::{NodeId, TransitionKey};
 use crate::xml::Limits;
 
-/// What nodes send each other.
+/// A network message between nodes.
 #[derive(Debug, Clone)]
 pub(super) enum Net {
     Raft(raft::Msg),
@@ -50,7 +50,7 @@ pub(super) enum Net {
 }
 
 impl Net {
-    /// Whether somebody is told to do something.
+    /// Whether the message is a command.
     fn is_order(&self) -> bool {
         let fencing = |m: &fencer::Message| matches!(m, fencer::Message::Run(_));
         match self {
@@ -61,10 +61,10 @@ impl Net {
     }
 }
 
-/// What happens to one daemon.
+/// An event for one daemon.
 #[derive(Debug)]
 pub(super) enum Word {
-    /// For what joins its machines.
+    /// An event for the node state machine.
     Brain(crate::node::Event),
     Coordinator(crate::coordinator::Event),
     Executor(executor::Event),
@@ -74,36 +74,36 @@ pub(super) enum Word {
         times: u32,
     },
     Fencer(fencer::Event),
-    /// The log is on disk up to here, and how far it was known to be committed.
+    /// A disk write completed: its generation, the persisted log length and the commit index.
     Synced(u64, (usize, usize)),
-    /// What was proposed goes out.
+    /// Send the pending proposals.
     Flush,
     AgentEnds(executor::RunId, bool),
     AgentTimesOut(executor::RunId),
-    /// Of two nodes, what the machine of that mode wants.
+    /// Effects of the two-node state machine.
     FencePeer(u64),
     ProofWritten(Proof),
-    /// A note of presence is on disk.
+    /// The lease state was persisted.
     Noted(presence::Note),
     GoOnAlone,
     Ends(Ends),
-    /// It has read that the cluster's level has risen.
+    /// The daemon has learned that the cluster level was raised.
     Level,
     Net(NodeId, Net),
 }
 
-/// How a daemon ends.
+/// How a daemon exits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ends {
     Killed,
-    /// In good order: nothing runs on its node any more.
+    /// Clean shutdown: nothing runs on its node any more.
     Left,
 }
 
 pub(super) enum Happens {
-    /// A word for one life of a daemon.
+    /// An event for one incarnation of a daemon.
     Word(usize, u64, Word),
-    /// A message; whatever life hears it.
+    /// A message, delivered to whichever incarnation is running.
     Arrives(usize, NodeId, Net),
     Grid,
     Daemon(usize),
@@ -113,43 +113,44 @@ pub(super) enum Happens {
     GuardStopped(usize, u64, String),
     Fault,
     Client,
-    /// A node loses its power for good.
+    /// A node loses power permanently.
     Lost(usize),
-    /// A voter loses its power, having voted.
+    /// A voter loses power right after voting.
     Dies(usize),
-    /// A fault that lasts ends.
+    /// A lasting fault ends.
     Heals(u64),
 }
 
-/// What was counted during a run.
+/// Event counts of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Counters {
     /// Faults by class.
     pub faults: BTreeMap<String, u64>,
-    /// Things that happened.
+    /// Number of simulation events.
     pub events: u64,
-    /// Times the policy was asked.
+    /// Number of policy engine runs.
     pub plans: u64,
-    /// Runs of agents.
+    /// Number of agent calls.
     pub agents: u64,
     /// Nodes fenced by a device.
     pub fenced: u64,
     /// Writes acknowledged.
     pub writes: u64,
-    /// Milliseconds from the loss of a node for good until the last of what it ran was started elsewhere.
+    /// Milliseconds from the permanent loss of a node until its last resource was started
+    /// elsewhere.
     pub recovery_ms: Option<u64>,
 }
 
-/// Processor time that the leader of a large cluster has spent, from the loss of a node on, in microseconds.
+/// CPU time that the leader of a large cluster has spent since the loss of a node, in microseconds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Work {
-    /// In the policy.
+    /// Time in the policy engine.
     pub policy_us: u64,
-    /// In the coordinator.
+    /// Time in the coordinator.
     pub coordinator_us: u64,
-    /// In applying writes.
+    /// Time spent applying writes.
     pub apply_us: u64,
-    /// In granting leases.
+    /// Time spent granting leases.
     pub presence_us: u64,
 }
 
@@ -157,35 +158,35 @@ pub(super) struct World {
     pub(super) now: u64,
     rng: u64,
     ids: u64,
-    /// In boxes: a tree moves what it holds about, and some of it is large.
+    /// Events are boxed because the B-tree moves its values, and some are large.
     queue: BTreeMap<(u64, u64), Box<Happens>>,
     pub(super) nodes: Vec<Node>,
     pub(super) scenario: Scenario,
     pub(super) first: Cib,
-    /// When the cluster's level rises, where it does.
+    /// When the cluster level is raised, in scenarios that raise it.
     pub(super) raised_at: u64,
     pub(super) faults: Faults,
-    /// After this no burst of faults begins any more.
+    /// No burst of faults starts after this time.
     until: u64,
-    /// A node that does not come back any more, and until when what it ran has to run elsewhere.
+    /// The permanently lost node, and the deadline for recovering its resources.
     pub(super) gone: Option<(usize, u64)>,
     pub(super) checks: Checks,
     pub(super) counters: Counters,
-    /// Measured only while a large cluster recovers, since it is not the same each time.
+    /// Measured only while a large cluster recovers, since it is not deterministic.
     pub(super) work: Option<Work>,
     digest: u64,
     pub(super) told: Option<Vec<String>>,
 }
 
-/// An order that the last fault lost is given up after its timeout and the cluster delay, 80 s together; what follows from
-/// that takes its time, too.
+/// Time allowed for settling. A command lost to the last fault is abandoned after its timeout plus
+/// the cluster delay, 80 s in total, and the recovery takes additional time.
 const SETTLES_MS: u64 = 100_000;
 const GRID_MS: u64 = 10;
-/// More than this does not happen in one millisecond.
+/// Livelock limit: maximum events in one millisecond.
 const MOST_AT_ONCE: u64 = 5_000;
-/// Nor more than this in one second.
+/// Livelock limit: maximum events in one second.
 const MOST_PER_SECOND: u64 = 100_000;
-/// As long as nothing changes, the cluster has settled.
+/// The cluster counts as settled after this long without a change.
 const SETTLED_MS: u64 = 4_000;
 
 impl World {
@@ -231,7 +232,7 @@ impl World {
         world
     }
 
-    /// Any number; the next one of this seed (splitmix64).
+    /// Returns the next pseudo-random number (splitmix64).
     pub(super) fn draw(&mut self) -> u64 {
         self.rng = self.rng.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.rng;
@@ -249,17 +250,17 @@ impl World {
         self.ids
     }
 
-    /// Seconds since 1970 as all nodes see them.
+    /// Returns the Unix time in seconds, which is the same on all nodes.
     pub(super) fn wall_s(&self) -> i64 {
         1_800_000_000 + (self.now / 1_000) as i64
     }
 
-    /// The processor time so far, if it is measured.
+    /// Returns the CPU time used so far, if it is being measured.
     pub(super) fn work_begins(&self) -> Option<u64> {
         self.work.as_ref().map(|_| crate::clock::thread_us())
     }
 
-    /// The same, if this node leads.
+    /// Returns the CPU time used so far, if it is being measured and this node is the leader.
     pub(super) fn work_of_leader(&self, n: usize) -> Option<u64> {
         self.nodes[n].raft.reigns().and_then(|_| self.work_begins())
     }
@@ -270,7 +271,7 @@ impl World {
         }
     }
 
-    /// Everything that is worth a line is part of the run's digest.
+    /// Adds a line to the trace and to the run's digest.
     pub(super) fn trace(&mut self, line: fmt::Arguments<'_>) {
         let mut text = String::new();
         let _ = write!(text, "{:>7} {line}", self.now);
@@ -282,7 +283,7 @@ impl World {
         }
     }
 
-    /// The next turn of whoever uses the cluster.
+    /// Schedules the next client action.
     pub(super) fn client_again(&mut self, after: u64) {
         let at = self.now + after;
         self.at(at, Happens::Client);
@@ -318,7 +319,7 @@ impl World {
         let copies = 1 + u64::from(self.faults.loss > 0 && self.below(20) == 0);
         let id = self.nodes[from].id;
         for _ in 0..copies {
-            // Some are held up for long, and arrive when nobody expects them any more.
+            // Some messages are delayed for long and arrive unexpectedly.
             let held_up = match self.faults.delay > 0 && self.below(25) == 0 {
                 true => 500 + self.below(4_000),
                 false => 0,
@@ -326,7 +327,7 @@ impl World {
             let at = self.now + 1 + self.below(spread) + held_up;
             self.at(at, Happens::Arrives(to, id, net.clone()));
         }
-        // What a connection had taken before it was given up, and what was said again on the next one.
+        // A late duplicate: sent on a connection that was abandoned, and again on the next one.
         if self.faults.late && self.below(if net.is_order() { 3 } else { 25 }) == 0 {
             let at = self.now + 200 + self.below(6_000);
             self.at(at, Happens::Arrives(to, id, net));
@@ -339,7 +340,7 @@ impl World {
         still + 1 + self.below(if slow { 600 } else { 4 })
     }
 
-    /// Runs to the end; what was wrong, if anything was.
+    /// Runs to the end and returns the first violation, if any.
     pub(super) fn run(&mut self) -> Option<String> {
         let (mut quiet_since, mut look_at) = (None, 0);
         let (mut at_once, mut in_second) = (0, 0);
@@ -370,7 +371,7 @@ impl World {
                 (None, None) => quiet_since = Some(self.now),
                 (None, Some(since)) if self.now >= since + SETTLED_MS => {
                     let wrong = self.check_end();
-                    // An old failure may have expired just now: then there is something to do once more.
+                    // An old failure may just have expired, which triggers another transition.
                     let waits = wrong.as_ref().is_some_and(|w| w.starts_with("L2"));
                     if wrong.is_none() && self.now < self.until {
                         self.next_burst();
@@ -393,7 +394,7 @@ impl World {
         None
     }
 
-    /// What each leader knows, for whoever wants to understand what went wrong.
+    /// Traces each node's Raft state and each leader's status section, for debugging.
     fn show_status(&mut self) {
         if self.told.is_none() {
             return;
@@ -412,7 +413,7 @@ impl World {
         }
     }
 
-    /// When it has to be settled.
+    /// Returns the deadline for settling.
     fn end(&self) -> u64 {
         let settled = self.faults.to + SETTLES_MS;
         self.gone.map_or(settled, |(_, until)| until)
@@ -447,7 +448,7 @@ impl World {
                     return;
                 }
                 if node.paused_until > self.now {
-                    // Ids keep the order of what waits.
+                    // Reusing the ID preserves the order of deferred events.
                     let again = Box::new(Happens::Word(n, life, word));
                     self.queue.insert((node.paused_until, id), again);
                 } else {
@@ -460,7 +461,7 @@ impl World {
                     return;
                 }
                 if node.paused_until > self.now {
-                    // What waits in its sockets is gone with the process.
+                    // Messages queued in its sockets are lost if the process exits.
                     let again = Box::new(Happens::Word(n, node.life, Word::Net(from, net)));
                     self.queue.insert((node.paused_until, id), again);
                 } else {
@@ -516,7 +517,8 @@ impl World {
         self.check_growth();
     }
 
-    /// The guard is a process of its own: it goes on while its daemon is paused or dead.
+    /// Steps the guard, which is a separate process and keeps running while its daemon is paused or
+    /// dead.
     fn guard(&mut self, n: usize) {
         let mono = self.nodes[n].mono(self.now);
         match self.nodes[n].watch.look(mono) {
@@ -574,14 +576,14 @@ impl World {
         }
     }
 
-    /// Whether a node is not to come back.
+    /// Whether a node is permanently lost.
     pub(super) fn is_gone(&self, n: usize) -> bool {
         self.gone.is_some_and(|(gone, _)| gone == n)
     }
 
-    /// Until when a lease may last of a node that was last in touch with a majority then.
+    /// Returns the latest lease expiry of a node that last had a majority at `last_ok`.
     pub(super) fn lease_end(&self, last_ok: u64) -> u64 {
-        // Where a fence device proves its loss, it may take its time.
+        // Leases may be longer if a fence device proves the node's loss.
         let is_long = self.scenario.fencing && !self.scenario.two_node;
         last_ok
             + if is_long {

@@ -1,4 +1,4 @@
-//! What leaves a node, and is said again until it is answered: writes through raft, reports, orders.
+//! Outgoing requests that are retried until they get a response: Raft writes, reports and commands.
 
 use std::sync::Arc;
 
@@ -17,13 +17,14 @@ use crate::terms::{NodeId, Term, TransitionKey};
 
 /// Entries between two snapshots.
 const SNAPSHOT_EVERY: usize = 32;
-/// Every so many entries each node applies for itself.
+/// Every this many entries, each node applies the entry itself instead of reusing the cached
+/// result.
 const AGAIN_EVERY: usize = 16;
 
-/// Between two attempts, in milliseconds.
+/// Retry interval, in milliseconds.
 const AGAIN_MS: u64 = 100;
 
-/// How often the coordinator is told that something will not be done.
+/// Number of times the coordinator is notified that an action will not run.
 const TELLINGS: u32 = 10;
 
 impl World {
@@ -67,8 +68,8 @@ impl World {
         self.brain(n, Event::Changed(index, cib));
     }
 
-    /// What a write makes of a document. All nodes apply the same to the same, so that mostly somebody has done it before;
-    /// now and then it is done again, and has to come to the same.
+    /// Applies a write to a CIB. All nodes apply the same writes to the same state, so the result
+    /// is usually cached; it is recomputed periodically and must match.
     fn applied_to(&mut self, at: usize, before: &Cib, write: &Write) -> (Cib, Option<String>) {
         let id = (write.client, write.seq);
         let done = self.checks.done.get(&at);
@@ -107,7 +108,7 @@ impl World {
         }
     }
 
-    /// A coordinator gives an order.
+    /// Records and traces a coordinator's command.
     pub(super) fn ordered(&mut self, n: usize, to: usize, command: &executor::Command) {
         self.given(to, command);
         let (what, op) = match command {
@@ -139,7 +140,7 @@ impl World {
         }
     }
 
-    /// A node does not take an order; perhaps it has not heard of its lease yet.
+    /// Handles a rejected command. The target may not have learned of its lease yet.
     pub(super) fn refused(&mut self, n: usize, id: u64) {
         let Some(delivery) = self.nodes[n].deliveries.get_mut(&id) else {
             return;
@@ -154,7 +155,7 @@ impl World {
         }
     }
 
-    /// Whoever coordinates hears that, in a moment.
+    /// Schedules a notification to the coordinator that an action will not run.
     pub(super) fn will_not_be_done(
         &mut self,
         n: usize,
@@ -170,7 +171,8 @@ impl World {
         self.tell(n, AGAIN_MS, word);
     }
 
-    /// Told a few times without asking whether it was heard: a coordinator takes it once.
+    /// Sends the notification several times without acknowledgement; the coordinator ignores
+    /// duplicates.
     pub(super) fn not_done(&mut self, n: usize, key: TransitionKey, why: String, times: u32) {
         let (to, again) = (self.nodes[n].leadership.leader, times - 1);
         if again > 0 {
@@ -190,7 +192,7 @@ impl World {
         }
     }
 
-    /// Orders are said again until they are taken or pointless; writes until they are answered.
+    /// Resends commands until they are accepted or obsolete, and writes until they get a response.
     pub(super) fn retry(&mut self, n: usize) {
         let now = self.now;
         let node = &mut self.nodes[n];
@@ -232,7 +234,7 @@ impl World {
         }
     }
 
-    /// A client of the cluster writes through this node.
+    /// Submits a client's write through this node.
     pub(super) fn client_write(&mut self, n: usize, command: Command) -> (u64, u64) {
         let command = self.signed(n, command, "client");
         self.write(n, command, None, Waiter::Client)
@@ -272,7 +274,7 @@ impl World {
         let id = (write.client, write.seq);
         let node = &mut self.nodes[n];
         if let Some((_, error)) = node.answers.get(&id).cloned() {
-            // Applied here, and nobody else is heard when this node leads and is followed.
+            // The write is already applied here. Only an established leader responds.
             if node.leadership.mine {
                 self.answer(n, id, error);
             }
@@ -317,7 +319,7 @@ impl World {
         }
     }
 
-    /// This node acts alone: reports that wait are of no use any more.
+    /// Discards pending reports, because this node is isolated.
     pub(super) fn abandon(&mut self, n: usize) {
         let open = std::mem::take(&mut self.nodes[n].open);
         for (id, open) in open {
@@ -330,7 +332,7 @@ impl World {
         self.confirm(n, lost);
     }
 
-    /// Reports wait for their write.
+    /// Queues reports for writing.
     pub(super) fn record(&mut self, n: usize, life: Option<u64>, reports: Vec<executor::Report>) {
         if seeded(Bug::LoseResults) && self.below(4) == 0 {
             let (me, name) = (self.nodes[n].id, self.nodes[n].name.clone());
@@ -345,7 +347,7 @@ impl World {
         self.flush(n);
     }
 
-    /// One write of reports at a time, in their order.
+    /// Writes the next batch of reports, unless one is already in flight.
     fn flush(&mut self, n: usize) {
         let node = &mut self.nodes[n];
         let writes = |open: &Open| matches!(open.waiter, Waiter::Reports(_));

@@ -1,4 +1,5 @@
-//! `systole stop`: asks the daemon of this node to leave, says what it waits for, and ends when the daemon has.
+//! `systole stop`: requests a shutdown of the local daemon, shows its progress, and returns once
+//! the daemon has exited.
 
 use std::io::{IsTerminal, Write as _};
 use std::os::fd::OwnedFd;
@@ -18,19 +19,20 @@ use crate::daemon::outcome::{failure, finish};
 use crate::rpc::{self, AdminAnswer, AdminRequest, Paths};
 use crate::terms::{CrmExit, span};
 
-/// How long the daemon may take to answer before it is asked once more.
+/// Timeout for a request to the daemon, after which it is retried.
 const WORD: Duration = Duration::from_secs(5);
 
-/// Between two questions what is waited for.
+/// Interval between progress queries.
 const LOOK: Duration = Duration::from_secs(1);
 
 /// `systole stop`.
 #[derive(Debug, Args)]
 pub struct Stop {
-    /// Directory of the node
+    /// Node directory
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
-    /// A daemon that has not ended after this time is killed; its guard then stops what it left running
+    /// Kill the daemon if it has not exited after this time; its guard then stops the remaining
+    /// resources
     #[arg(long, value_name = "SPAN", default_value = "21m")]
     within: String,
 }
@@ -43,14 +45,14 @@ pub fn stop(stop: &Stop) -> ExitCode {
         let began = Mono::now();
         let socket = Paths::of(stop.dir.as_deref()).socket;
         let Some(daemon) = Daemon::on(&socket) else {
-            // Who asks all the same is told what is wrong.
+            // Send the request anyway, to get a precise error.
             let asked = rpc::call_blocking(&socket, &AdminRequest::Shutdown, WORD);
             return asked.map(|_| "this node has left".into()).map_err(failure);
         };
         let mut said = String::new();
         let mut taken = false;
         loop {
-            // One that hangs may wake up, and has to hear it then.
+            // Keep retrying: a hung daemon may resume, and must then receive the request.
             if !taken {
                 match rpc::call_blocking(&socket, &AdminRequest::Shutdown, WORD) {
                     Ok(AdminAnswer::Failed { exit, message }) => return Err((exit, message)),
@@ -81,7 +83,8 @@ pub fn stop(stop: &Stop) -> ExitCode {
 struct Daemon<'a> {
     socket: &'a Path,
     pid: i32,
-    /// Readable when it has ended; none where its number means nothing, as in another container.
+    /// A pidfd that becomes readable on exit; `None` if the PID is not visible, as from another
+    /// container.
     end: Option<OwnedFd>,
 }
 
@@ -94,7 +97,7 @@ impl<'a> Daemon<'a> {
         Some(Self { socket, pid, end })
     }
 
-    /// Whether it has ended at the end of this time; returns as soon as it has.
+    /// Waits up to `limit` for the daemon to exit, and returns whether it did.
     fn ends_within(&self, limit: Duration) -> bool {
         let Some(end) = &self.end else {
             std::thread::sleep(limit);
@@ -102,11 +105,11 @@ impl<'a> Daemon<'a> {
         };
         let limit = Timespec::try_from(limit).expect("a second fits");
         let mut ended = [PollFd::new(end, PollFlags::IN)];
-        // A signal in between only means that it is looked at once more.
+        // EINTR only causes another check.
         poll(&mut ended, Some(&limit)).is_ok_and(|ready| ready > 0)
     }
 
-    /// The last resort: as a service manager would do it.
+    /// Kills the daemon as a last resort, as a service manager would.
     fn kill(&self, within: &str) -> Result<String, (CrmExit, String)> {
         let pid = self.pid;
         let killed = match &self.end {
@@ -137,11 +140,11 @@ fn waits_for(socket: &Path) -> String {
     }
 }
 
-/// For whoever sits there; a script waits without them.
+/// Prints progress, but only to a terminal.
 fn say(waited_s: u64, text: &str) {
     let mut errors = std::io::stderr();
     if errors.is_terminal() {
-        // Nobody reads it when the terminal is gone.
+        // Ignore errors from a closed terminal.
         let _ = writeln!(errors, "{waited_s:>4} s  {text}");
     }
 }

@@ -1,4 +1,4 @@
-//! When the guard acts, and on what.
+//! Tests of when the guard intervenes and what it stops.
 
 use super::*;
 use crate::terms::AgentName;
@@ -27,7 +27,7 @@ fn names(watch: &Watch) -> Vec<String> {
 }
 
 #[test]
-fn acts_when_a_frozen_daemon_lets_its_lease_run_out() {
+fn acts_when_the_lease_of_a_frozen_daemon_expires() {
     let mut watch = Watch::default();
     watch.hear(Mono(1_000), lease(2_000));
     watch.hear(Mono(1_001), may_run("vip"));
@@ -36,9 +36,10 @@ fn acts_when_a_frozen_daemon_lets_its_lease_run_out() {
     assert_eq!(names(&watch), ["vip"]);
 }
 
-/// rules/safety S12: from the end of the lease on, only a node on which nothing runs is kept from being reset.
+/// rules/safety S12: once the lease has expired, only a node with no running resources avoids the
+/// reset.
 #[test]
-fn the_watchdog_starves_from_the_end_of_the_lease_until_everything_is_stopped() {
+fn keepalives_pause_from_lease_expiry_until_everything_is_stopped() {
     let mut watch = Watch::default();
     assert!(watch.may_feed(Mono(500)), "nothing runs yet");
     watch.hear(Mono(1_000), lease(2_000));
@@ -65,7 +66,7 @@ fn the_watchdog_starves_from_the_end_of_the_lease_until_everything_is_stopped() 
 }
 
 #[test]
-fn leaves_a_daemon_that_is_at_it_until_the_stop_deadline() {
+fn responsive_daemon_has_until_the_stop_deadline() {
     let mut watch = Watch::default();
     watch.hear(Mono(1_000), lease(2_000));
     watch.hear(Mono(1_000), may_run("vip"));
@@ -86,7 +87,7 @@ fn a_daemon_that_stopped_everything_is_left_alone() {
 }
 
 #[test]
-fn what_runs_on_without_a_lease_is_guarded_and_nothing_is_not() {
+fn guard_stays_while_resources_run_without_a_lease_and_exits_when_idle() {
     let mut watch = Watch::default();
     let keep = |until| {
         Word::Lease(Lease {
@@ -104,9 +105,10 @@ fn what_runs_on_without_a_lease_is_guarded_and_nothing_is_not() {
     assert_eq!(watch.look(Mono(159_000)), Verdict::Leave);
 }
 
-/// The daemon says the lease first; should that ever be the other way round, nothing is stopped for it at once.
+/// The daemon sends the lease first. If the order were ever reversed, the guard would not intervene
+/// immediately.
 #[test]
-fn a_start_before_the_first_lease_is_given_the_time_of_silence() {
+fn start_before_the_first_lease_gets_the_silence_timeout() {
     let mut watch = Watch::default();
     watch.hear(Mono(5_000), lease(0));
     watch.hear(Mono(5_050), may_run("vip"));
@@ -115,14 +117,14 @@ fn a_start_before_the_first_lease_is_given_the_time_of_silence() {
 }
 
 #[test]
-fn a_restarted_daemon_inherits_the_lease_and_what_runs() {
+fn restarted_daemon_inherits_the_lease_and_resources() {
     let mut watch = Watch::default();
     watch.hear(Mono(1_000), lease(2_000));
     watch.hear(Mono(1_000), may_run("a"));
     watch.hear(Mono(1_000), may_run("b"));
     watch.hear(Mono(1_500), lease(0));
     assert_eq!(watch.look(Mono(1_700)), Verdict::Wait(Mono(2_000)));
-    // It has looked at one of them so far; of the other it does not know.
+    // The new daemon has probed one resource; the state of the other is unknown.
     watch.hear(Mono(1_800), Word::Gone("a".into()));
     assert_eq!(names(&watch), ["b"]);
 }
