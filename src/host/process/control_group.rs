@@ -1,19 +1,20 @@
-//! Control groups, where the system has them: whatever a resource's agents start stays in its group.
+//! cgroup support, where available: all processes that a resource's agents start stay in its
+//! cgroup.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, Signal};
 
-/// A control group (version 2) for one resource: what its agents start stays in it, so that everything can be
-/// killed at a deadline even if no agent can stop it any more.
+/// The cgroup (v2) of one resource. It contains every process that the resource's agents start, so
+/// all can be killed at a deadline even if no agent can stop them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ControlGroup {
     path: PathBuf,
 }
 
 impl ControlGroup {
-    /// The writable place for groups of this node below our own group, if the system has one.
+    /// Returns this node's base cgroup below the current process's cgroup, if one can be created.
     pub fn base(name: &str) -> Option<Self> {
         let mounts = std::fs::read_to_string("/proc/self/mountinfo").ok()?;
         let own = std::fs::read_to_string("/proc/self/cgroup").ok()?;
@@ -21,26 +22,27 @@ impl ControlGroup {
         make_dir(&base)
     }
 
-    /// The group of one resource, made when it is not there.
+    /// Returns a resource's cgroup, creating it if necessary.
     pub fn child(&self, name: &str) -> Option<Self> {
         make_dir(&self.path.join(file_name(name)))
     }
 
-    /// Its directory.
+    /// Returns the cgroup's directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Moves a process in, where there is no launcher. What it has forked before stays outside.
+    /// Moves a process into the cgroup; used when there is no launcher. Children it has already
+    /// forked stay outside.
     pub(super) fn enter(&self, pid: Pid) {
         let file = self.path.join("cgroup.procs");
         if let Err(error) = std::fs::write(&file, pid.as_raw_nonzero().to_string()) {
-            // A program that has ended at once is no longer there to be moved.
+            // A process that exited immediately can no longer be moved.
             tracing::debug!(file = %file.display(), %error, "failed to move an agent into its control group");
         }
     }
 
-    /// Processes in it.
+    /// Returns the PIDs in the cgroup.
     pub fn pids(&self) -> Vec<i32> {
         let text = std::fs::read_to_string(self.path.join("cgroup.procs")).unwrap_or_default();
         text.lines()
@@ -48,11 +50,11 @@ impl ControlGroup {
             .collect()
     }
 
-    /// Kills everything in it at once.
+    /// Kills all processes in the cgroup.
     pub fn kill(&self) -> io::Result<()> {
         let killed = std::fs::write(self.path.join("cgroup.kill"), "1");
         if killed.is_err() {
-            // Before Linux 5.14: one by one, until nothing new is forked.
+            // Before Linux 5.14: kill individually, and repeat to catch new forks.
             for _ in 0..10 {
                 for pid in self.pids().into_iter().filter_map(Pid::from_raw) {
                     let _ = rustix::process::kill_process(pid, Signal::KILL);
@@ -68,7 +70,7 @@ impl ControlGroup {
         })
     }
 
-    /// Removes it if it is empty.
+    /// Removes the cgroup if it is empty.
     pub fn remove(&self) {
         let _ = std::fs::remove_dir(&self.path);
     }
@@ -86,7 +88,7 @@ fn make_dir(path: &Path) -> Option<ControlGroup> {
         .then_some(ControlGroup { path })
 }
 
-/// Mount point of version 2 plus our own path in it.
+/// Returns the cgroup v2 mount point joined with this process's cgroup path.
 fn base_path(mountinfo: &str, own: &str) -> Option<PathBuf> {
     let own = own.lines().find_map(|line| line.strip_prefix("0::"))?;
     let mount = mountinfo.lines().find_map(|line| {
@@ -96,7 +98,8 @@ fn base_path(mountinfo: &str, own: &str) -> Option<PathBuf> {
     Some(Path::new(mount).join(own.trim_start_matches('/')))
 }
 
-/// Ids of the CIB are names without a slash, but this is where a wrong one would become a path.
+/// Sanitizes a name for use in a path. CIB IDs contain no slash, but an invalid one must not escape
+/// the directory.
 fn file_name(name: &str) -> String {
     let safe = |c: char| {
         if c.is_ascii_alphanumeric() || "-_.:".contains(c) {
@@ -113,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn own_place_in_the_group_tree() {
+    fn finds_own_cgroup_path_and_sanitizes_names() {
         let mounts = "29 23 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw\n";
         let own = "0::/system.slice/systole.service\n";
         let expected = Path::new("/sys/fs/cgroup/system.slice/systole.service");

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use super::{How, Spec};
 
-/// The name by which the program is called as the launcher.
+/// The `argv[0]` that selects launcher mode.
 const NAME: &str = "systole-launch";
 /// A launcher that cannot execute the agent prints this and the error number, and exits with [`FAILED`].
 const ERROR_PREFIX: &str = "systole-launch: errno ";
@@ -31,7 +31,7 @@ pub fn launch_if_called() -> Option<u8> {
         return None;
     }
     let (group, program, called) = (args.next()?, args.next()?, args.next()?);
-    // Outside its cgroup a resource still runs; it only does not count as contained.
+    // On failure the resource still runs, but does not count as contained.
     let procs = Path::new(&group).join("cgroup.procs");
     let _ = std::fs::write(procs, std::process::id().to_string());
     #[expect(clippy::disallowed_methods, reason = "this is part of the only spawn")]
@@ -65,7 +65,7 @@ pub(super) fn wrap(spec: &mut Spec) -> bool {
     true
 }
 
-/// The error of a launcher that could not execute its program.
+/// Returns the exec error that a failed launcher reported.
 pub(super) fn exec_error(how: &How, stderr: &str) -> Option<io::Error> {
     let number = stderr.strip_prefix(ERROR_PREFIX)?.parse().ok()?;
     (*how == How::Exited(FAILED.into())).then(|| io::Error::from_raw_os_error(number))
