@@ -1,5 +1,6 @@
-//! The multi-call door: the name it was called by picks daemon, tool or agent. Tools start in
-//! milliseconds, so nothing heavy happens before the name and the first word are known.
+//! Entry point of the multi-call binary: `argv[0]` selects the daemon, a tool or an agent. Tools
+//! must start in milliseconds, so nothing expensive happens before the name and first argument are
+//! dispatched.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -11,7 +12,8 @@ use systole::{agents, balance, cli, daemon, demo, sbd, vip, vrrp, web};
 #[global_allocator]
 static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Keeps services and their virtual addresses running although machines are lost.
+/// High-availability cluster manager: keeps services and their virtual IP addresses running when
+/// machines fail.
 #[derive(Debug, Parser)]
 #[command(
     name = "systole",
@@ -33,18 +35,18 @@ struct Systole {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run this node until it is told to leave
+    /// Run the cluster daemon on this node
     #[command(
         after_help = "Examples:\n  systole daemon\n  systole daemon --profile fast\n\n\
         SIGTERM leaves in good order: what runs here is moved away first."
     )]
     Daemon(Daemon),
-    /// Found a cluster with this machine as its first node
+    /// Create a cluster with this machine as its first node
     #[command(
         after_help = "Example:\n  systole init --name host1 --address 192.0.2.11:5405 --cluster web"
     )]
     Init(daemon::Init),
-    /// Print a one-time token that lets a node in (run it on a node of the cluster)
+    /// Print a one-time join token for a new node (run it on a cluster node)
     #[command(
         after_help = "Examples:\n  systole token\n  systole token --role witness --valid 1h\n  \
         systole token --web                              a link that lets your browser in\n  \
@@ -52,12 +54,12 @@ enum Command {
         systole token --web --revoke grafana"
     )]
     Token(daemon::Token),
-    /// Make this machine a node of a cluster, with a token from one of its nodes
+    /// Join this machine to a cluster, using a token from one of its nodes
     #[command(after_help = "Examples:\n  \
         systole join --name host2 --address 192.0.2.12:5405 -          asks for the token\n  \
         ssh host1 systole token | systole join --name host2 --address 192.0.2.12:5405 -")]
     Join(daemon::Join),
-    /// Run resources for a cluster on a machine that is no member of it (a remote node)
+    /// Run resources for a cluster on a machine that is not a member (a remote node)
     #[command(
         args_conflicts_with_subcommands = true,
         after_help = "Examples:\n  \
@@ -71,22 +73,22 @@ enum Command {
         cluster."
     )]
     Remote(Remote),
-    /// Stop the daemon of this node: what runs here is moved away first
+    /// Stop the daemon on this node, after moving its resources away
     #[command(after_help = "Examples:\n  systole stop\n  systole stop --within 5m")]
     Stop(daemon::Stop),
     /// The crm shell
     #[command(disable_help_flag = true)]
     Crm(Rest),
-    /// What would the cluster do? Takes crm_simulate's options
+    /// Simulate what the cluster would do; takes crm_simulate's options
     #[command(disable_help_flag = true)]
     Simulate(Rest),
-    /// Three hosts on this machine, a fault, and the outage that a client sees
+    /// Run three hosts on this machine, inject a fault, and measure the outage that a client sees
     #[command(disable_help_flag = true)]
     Demo(Rest),
-    /// Run an agent that is part of this program
+    /// Run a built-in resource agent
     #[command(after_help = "Example:\n  systole agent IPaddr2 meta-data")]
     Agent(Rest),
-    /// Prepare a shared disk by which nodes are fenced, and give orders on it
+    /// Initialize a shared disk for SBD fencing, and send messages through it
     #[command(
         after_help = "Examples:\n  systole sbd -d /dev/disk/by-id/DISK create        OVERWRITES the first megabyte\n  \
         systole sbd -d /dev/disk/by-id/DISK list\n  systole sbd -d /dev/disk/by-id/DISK message host2 test\n\n\
@@ -95,7 +97,7 @@ enum Command {
         /usr/sbin/sbd: where there is none, a link of that name to this program serves it."
     )]
     Sbd(sbd::Tool),
-    /// Serve a page of the cluster, and metrics for Prometheus
+    /// Serve the web UI and Prometheus metrics
     #[command(
         args_conflicts_with_subcommands = true,
         after_help = "Examples:\n  \
@@ -115,36 +117,36 @@ enum Command {
         systole unit --web > /etc/systemd/system/systole-web.service"
     )]
     Unit {
-        /// For the daemon of a remote node
+        /// Print the unit for a remote node
         #[arg(long)]
         remote: bool,
-        /// For `systole web`
+        /// Print the unit for `systole web`
         #[arg(long, conflicts_with = "remote")]
         web: bool,
     },
-    /// Make links by which tools are called under their known names
+    /// Create symlinks for the tools under their usual names
     #[command(
         after_help = "Examples:\n  systole links /usr/local/sbin\n  systole links --force /usr/sbin\n\n\
         What has one of the names and is not ours is left alone, and the exit code is 108 then."
     )]
     Links {
-        /// Put what is not ours aside, as NAME.saved
+        /// Rename conflicting files to NAME.saved
         #[arg(long)]
         force: bool,
-        /// Where the links are made
+        /// Directory in which to create the links
         dir: PathBuf,
     },
-    /// Write manual pages of systole, crm and all tools
+    /// Write the manual pages of systole, crm and all tools
     #[command(after_help = "Examples:\n  systole man /usr/local/share/man/man8\n  \
         systole man pages && man -l pages/crm-configure.8")]
     Man {
-        /// Where the pages are written
+        /// Output directory
         dir: PathBuf,
     },
-    /// Write RELAX NG files of what a CIB may hold, which other shells and editors read
+    /// Write the RELAX NG schemas of the CIB, for use by other shells and editors
     #[command(after_help = "Example:\n  systole schemas /usr/share/pacemaker")]
     Schemas {
-        /// Where the files are written
+        /// Output directory
         #[arg(default_value = cli::schemas::USUAL)]
         dir: PathBuf,
     },
@@ -157,42 +159,42 @@ enum Command {
     Completions {
         /// bash, zsh, fish, elvish or powershell
         shell: clap_complete::Shell,
-        /// The program to be completed: systole or crm
+        /// The command to complete: systole or crm
         #[arg(default_value = "systole", value_parser = ["systole", "crm"])]
         program: String,
     },
-    /// Break a cluster of namespaces on this machine for minutes or hours and audit it, or leave it alone and see what it suspects
+    /// Run chaos, soak and outage tests on a test cluster of network namespaces on this machine
     #[command(
         subcommand,
         after_help = "Examples:\n  systole lab chaos --minutes 10 --seed 1\n  systole lab chaos --help\n  systole lab calm --minutes 60 --profile fast"
     )]
     Lab(Lab),
-    /// Stop what a dead daemon left running (started by the daemon)
+    /// Stop the resources of a dead daemon (started by the daemon)
     #[command(hide = true)]
     Guard(Dir),
 }
 
 #[derive(Debug, Subcommand)]
 enum Lab {
-    /// Faults one after another and on top of each other, and audits in between
+    /// Inject sequential and overlapping faults, and audit the cluster in between
     #[command(
         disable_help_flag = true,
         after_help = "Example:\n  systole lab chaos --minutes 10 --seed 1"
     )]
     Chaos(Rest),
-    /// Nothing is broken, the machine is busy, and whatever is suspected counts
+    /// Soak test: load the machine without injecting faults, and count false alarms
     #[command(
         disable_help_flag = true,
         after_help = "Example:\n  systole lab calm --minutes 60 --profile fast"
     )]
     Calm(Rest),
-    /// Machines are lost one after another, and what a client misses is measured
+    /// Fail machines one after another, and measure the outage that a client sees
     #[command(
         disable_help_flag = true,
         after_help = "Example:\n  systole lab outages --rounds 100 --disks /var/tmp --stall 5000 --busy-disk"
     )]
     Outages(Rest),
-    /// Run whole nodes in a simulated world with faults
+    /// Run a deterministic simulation of whole nodes with fault injection
     #[cfg(any(debug_assertions, feature = "simulation"))]
     #[command(after_help = "Examples:\n  systole lab sim --seeds 1000\n  \
         systole lab sim --from 17 --seeds 1 --scenario three --trace")]
@@ -209,14 +211,14 @@ struct Remote {
 
 #[derive(Debug, Subcommand)]
 enum RemoteCommand {
-    /// Make this machine a remote node, with a token that was made for it
+    /// Enroll this machine as a remote node, using a token created for it
     #[command(after_help = "Example:\n  systole remote join TOKEN")]
     Join(daemon::remote::Join),
 }
 
 #[derive(Debug, Args)]
 struct Dir {
-    /// Directory of the node; /var/lib/systole and /run/systole if not given
+    /// Node directory. Default: /var/lib/systole and /run/systole
     #[arg(long, env = "SYSTOLE_DIR")]
     dir: Option<PathBuf>,
 }
@@ -225,22 +227,23 @@ struct Dir {
 struct Daemon {
     #[command(flatten)]
     dir: Dir,
-    /// Timing: fast, normal or wan; as configured if not given
+    /// Timing profile: fast, normal or wan. Default: the configured profile
     #[arg(long)]
     profile: Option<String>,
-    /// End together with the process that started it (for laboratories)
+    /// Exit when the parent process exits (for test clusters)
     #[arg(long, hide = true)]
     die_with_parent: bool,
 }
 
 #[derive(Debug, Args)]
 struct Rest {
-    /// As given
+    /// Arguments, passed on unchanged
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     args: Vec<OsString>,
 }
 
-/// The agent of virtual servers. Its actions answer whoever calls them; the process that stays writes a log.
+/// Runs the VirtualServer agent. Its actions report to their caller; only the long-running process
+/// logs.
 fn virtual_server(args: &[String]) -> Option<u8> {
     let call = balance::called_as(args)?;
     if matches!(call, balance::Call::Serve(_)) {
