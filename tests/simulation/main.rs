@@ -1,6 +1,6 @@
-//! Whole nodes in a simulated world with faults, and bugs put in on purpose that must be found there.
+//! Runs the whole-node simulation with fault injection, and checks that it detects the seeded bugs.
 //!
-//! `SYSTOLE_SIM_SEEDS` says how many seeds, `SYSTOLE_SIM_FROM` where they begin.
+//! `SYSTOLE_SIM_SEEDS` sets the number of seeds, `SYSTOLE_SIM_FROM` the first one.
 
 use std::fmt::Write as _;
 
@@ -14,9 +14,9 @@ fn number(name: &str, usual: u64) -> u64 {
         .unwrap_or(usual)
 }
 
-/// Bugs for which a few seeds are not enough; with `SYSTOLE_SIM_BUG_SEEDS` they are looked for, too. `found.txt` has the
-/// first seed and the check that found each bug, as `lab sim --hunt --seeds 300` printed them; which seed it is changes
-/// with everything that changes a run.
+/// Bugs that need many seeds; they are searched for only if `SYSTOLE_SIM_BUG_SEEDS` is set.
+/// `found.txt` lists the first seed and the check that detected each bug, as printed by
+/// `lab sim --hunt --seeds 300`. The seeds change with anything that changes a run.
 const RARE: [Bug; 14] = [
     Bug::OldTermWrites,
     Bug::CondemnForgotten,
@@ -35,7 +35,7 @@ const RARE: [Bug; 14] = [
 ];
 
 #[test]
-fn whole_nodes_keep_their_promises_under_faults() {
+fn invariants_hold_under_faults() {
     let (from, seeds) = (
         number("SYSTOLE_SIM_FROM", 1),
         number("SYSTOLE_SIM_SEEDS", 16),
@@ -86,14 +86,14 @@ fn each_takeover_bug_is_found() {
 }
 
 #[test]
-fn quiet_times_between_faults_are_quiet() {
+fn cluster_settles_between_bursts_of_faults() {
     let report = run(1, Some(SCENARIOS[0]), 3, false);
     assert_eq!(report.wrong, None, "{}", report.command_line());
     assert!(report.simulated_ms > 180_000);
 }
 
 #[test]
-fn one_seed_is_one_run() {
+fn same_seed_gives_the_same_run() {
     for (seed, scenario) in (1..).zip(SCENARIOS) {
         let (one, two) = (
             run(seed, Some(scenario), 0, true),
@@ -105,7 +105,7 @@ fn one_seed_is_one_run() {
 }
 
 #[test]
-fn another_seed_is_another_run() {
+fn different_seeds_give_different_runs() {
     let scenario = SCENARIOS[0];
     let (one, two) = (
         run(1, Some(scenario), 0, false),
