@@ -101,10 +101,13 @@ impl Addresses {
             let wanted = own(&states.borrow_and_update(), self.me);
             if !wanted.is_empty() && wanted != done {
                 if wanted != self.config.addresses || !done.is_empty() {
-                    tracing::info!("this node listens at {} from now on", listed(&wanted));
+                    tracing::info!("this node now listens on {}", listed(&wanted));
                     let written = NodeConfig::move_to(&wanted, &self.paths);
                     if let Err(e) = written {
-                        tracing::error!("after a restart this node would listen elsewhere: {e}");
+                        tracing::error!(
+                            "failed to save the new listen addresses; a restart would use the old \
+                             ones: {e}"
+                        );
                     }
                 }
                 self.listen(&wanted, true);

@@ -23,7 +23,7 @@ pub(super) async fn when_asked(executor: Handle, raft: Option<Raft>) {
         return;
     };
     asked.recv().await;
-    tracing::info!("the daemon starts anew; what runs here goes on");
+    tracing::info!("restarting the daemon; resources keep running");
     let quiet = async {
         while executor
             .picture()
@@ -35,13 +35,13 @@ pub(super) async fn when_asked(executor: Handle, raft: Option<Raft>) {
         }
     };
     if tokio::time::timeout(FOR_OPERATIONS, quiet).await.is_err() {
-        tracing::warn!("an operation has run for too long, and is interrupted");
+        tracing::warn!("timed out waiting for running operations; the restart interrupts them");
     }
     // The next daemon must be up before the lease ends, so it should have little to replay.
     if let Some(raft) = &raft
         && let Err(error) = raft.snapshot_now().await
     {
-        tracing::warn!("no snapshot was written before the restart: {error}");
+        tracing::warn!("failed to write a snapshot before the restart: {error}");
     }
     if let Some(raft) = raft
         && raft.leadership().borrow().mine
@@ -49,7 +49,7 @@ pub(super) async fn when_asked(executor: Handle, raft: Option<Raft>) {
     {
         let handed_over = tokio::time::timeout(FOR_ANOTHER_LEADER, raft.step_down(None)).await;
         if !matches!(handed_over, Ok(Ok(_))) {
-            tracing::info!("nobody took over leadership");
+            tracing::info!("no other node took over leadership before the restart");
         }
     }
     std::process::exit(CrmExit::TEMPORARY.0);

@@ -27,14 +27,14 @@ const PATIENCE: Duration = Duration::from_secs(120);
 pub(super) fn start(unit: &str) -> Result<(), Failure> {
     let failed = |why: String| {
         let text = format!(
-            "the node is made, but {unit} did not start: {why}\n`journalctl -u {unit} -e` has the reason; then \
-             `systemctl enable --now {unit}`"
+            "the node was created, but {unit} failed to start: {why}\nsee `journalctl -u {unit} \
+             -e` for the cause, then run `systemctl enable --now {unit}`"
         );
         (CrmExit::ERROR, text)
     };
     let program = ["/usr/bin/systemctl", "/bin/systemctl"].map(PathBuf::from);
     let program = program.into_iter().find(|path| path.exists());
-    let program = program.ok_or_else(|| failed("there is no `systemctl`".into()))?;
+    let program = program.ok_or_else(|| failed("`systemctl` was not found".into()))?;
     let spec = Spec::new(program).timeout(PATIENCE);
     let spec = ["enable", "--now", unit]
         .iter()

@@ -81,17 +81,17 @@ impl Certificates {
         }
         let all = Authority::all(&self.paths.data)?.into_iter();
         let all = all.map(|it| (it.fingerprint(), Arc::new(it))).collect();
-        *self.held.lock().expect("no panic while held") = all;
+        *self.held.lock().expect("lock is not poisoned") = all;
         Ok(())
     }
 
     fn held(&self, authority: &str) -> Option<Arc<Authority>> {
-        let held = self.held.lock().expect("no panic while held");
+        let held = self.held.lock().expect("lock is not poisoned");
         held.get(authority).cloned()
     }
 
     fn own(&self) -> Own {
-        let held = self.held.lock().expect("no panic while held");
+        let held = self.held.lock().expect("lock is not poisoned");
         Own {
             facts: self.keys.facts(),
             issuer: self.keys.issuer(),
@@ -120,7 +120,7 @@ impl Certificates {
             if let Err(why) = &result
                 && *why != told
             {
-                tracing::warn!("keys: {why}");
+                tracing::warn!("certificate maintenance failed: {why}");
             }
             told = result.as_ref().err().cloned().unwrap_or_default();
             for ask in waiting {
@@ -149,7 +149,8 @@ impl Certificates {
         let until = crate::terms::DateTime::from_epoch(facts.until_s);
         let name = name.unwrap_or_default();
         format!(
-            "{name} uses its certificate {} now, good until {until}; the ones before are refused",
+            "{name} now uses certificate {}, valid until {until}; its earlier certificates are \
+             rejected",
             facts.generation
         )
     }
@@ -177,7 +178,10 @@ impl Certificates {
             Step::Trust(all) => {
                 let pems: Vec<String> = all.iter().map(|it| it.pem.clone()).collect();
                 self.keys.trust(&pems).map_err(|e| e.to_string())?;
-                tracing::info!("{} authorities are trusted from now on", all.len());
+                tracing::info!(
+                    "updated the trusted CAs; this node now trusts {}",
+                    all.len()
+                );
                 self.look().map_err(|e| e.to_string())
             }
             Step::Say(change) => self.say(change).await,
@@ -214,7 +218,7 @@ impl Certificates {
         };
         let der = crate::rpc::certificate_of(&pem).map_err(|e| e.to_string())?;
         self.keys.replace(&key, &der).map_err(|e| e.to_string())?;
-        tracing::info!("this node shows its certificate {generation} from now on");
+        tracing::info!("this node now uses certificate {generation}");
         self.peers.renew();
         let begun = Instant::now();
         sleep(Duration::from_millis(OVERLAP_MS + 200)).await;
@@ -275,12 +279,12 @@ impl Certificates {
         let signing = state.signing().map(|it| it.fingerprint.clone());
         let signing = signing.or_else(|| self.keys.issuer()).unwrap_or_default();
         let authority = self.held(&signing);
-        authority.ok_or_else(|| "the authority's key is not here".into())
+        authority.ok_or_else(|| "this node does not have the CA key".into())
     }
 
     /// Returns all CAs whose keys this node holds.
     pub(super) fn authorities(&self) -> Vec<Arc<Authority>> {
-        let held = self.held.lock().expect("no panic while held");
+        let held = self.held.lock().expect("lock is not poisoned");
         held.values().cloned().collect()
     }
 
@@ -289,7 +293,7 @@ impl Certificates {
         let pem = self.ask_around(&question, state).await?;
         let fetched = Authority::from_pem(&pem).map_err(|e| e.to_string())?;
         if fetched.fingerprint() != authority {
-            return Err("another authority's key was sent than was asked for".into());
+            return Err("the peer sent the key of a different CA than requested".into());
         }
         fetched
             .keep_as_next(&self.paths.data)
@@ -306,14 +310,17 @@ impl Certificates {
                 Err(why) => failed.push(format!("{}: {why}", member.name)),
             }
         }
-        Err(format!("nobody can help: {}", failed.join("; ")))
+        Err(format!(
+            "no member could serve the request: {}",
+            failed.join("; ")
+        ))
     }
 
     /// Handles a request from another member.
     pub(super) async fn answer(&self, from: NodeId, question: Question) -> PeerAnswer {
         let state = self.raft.local();
         let Some(member) = state.members.get(&from) else {
-            return PeerAnswer::Refused("it is no member".into());
+            return PeerAnswer::Refused("the sender is not a cluster member".into());
         };
         let answer = match question {
             Question::Renew => self.renew_now().await,
@@ -325,15 +332,15 @@ impl Certificates {
                 // A member can obtain a certificate only for itself.
                 Ok(request) => self
                     .sign(&request, from, generation, &authority)
-                    .unwrap_or_else(|| Err("the authority's key is not here".into())),
+                    .unwrap_or_else(|| Err("this node does not have the CA key".into())),
                 Err(e) => Err(e.to_string()),
             },
             Question::Key(_) if !member.role.runs_resources() => {
-                Err("a witness gets no authority's key".into())
+                Err("CA keys are not sent to a witness".into())
             }
             Question::Key(authority) => match self.held(&authority) {
                 Some(authority) => Ok(authority.to_pem()),
-                None => Err("the authority's key is not here".into()),
+                None => Err("this node does not have the CA key".into()),
             },
         };
         match answer {
@@ -345,7 +352,7 @@ impl Certificates {
     /// Renews this node's certificate, even if renewal is not due.
     async fn renew_now(&self) -> Result<String, String> {
         let (done, result) = oneshot::channel();
-        let ending = || "the daemon is ending".to_owned();
+        let ending = || "the daemon is shutting down".to_owned();
         self.asks.send(done).map_err(|_| ending())?;
         result.await.map_err(|_| ending())?
     }
@@ -366,7 +373,8 @@ impl Certificates {
         let signing = state.authorities.first().map(|it| it.fingerprint.clone());
         let signing = signing.or_else(|| self.keys.issuer()).unwrap_or_default();
         let Some(present) = self.held(&signing) else {
-            let why = "the authority's key is not on this node: ask one that runs resources";
+            let why =
+                "this node does not have the CA key: run the command on a node that runs resources";
             return Err((CrmExit::UNSATISFIED, why.into()));
         };
         let record = |it: &Authority| AuthorityRecord {
@@ -399,16 +407,16 @@ impl Certificates {
             if state.authorities.len() == 1 && state.authorities[0].fingerprint == new.fingerprint()
             {
                 return Ok(
-                    "the cluster's authority is replaced: all nodes have new certificates, and the old one is not \
-                     trusted any more"
+                    "the cluster CA was replaced: all nodes have new certificates, and the old CA \
+                     is no longer trusted"
                         .into(),
                 );
             }
             sleep(Duration::from_millis(50)).await;
         }
         Ok(
-            "the cluster has a new authority; the old one is dropped when all nodes have certificates of the new one: \
-            `crm cluster status` shows who has not"
+            "the cluster has a new CA; the old one is removed once all nodes have new \
+             certificates: `crm cluster status` shows which nodes are pending"
                 .into(),
         )
     }

@@ -80,7 +80,7 @@ async fn of(service: &Service, member: &Member, request: &CheckupRequest) -> Nod
         ..NodeReport::default()
     };
     // The first request may include connection setup, which distorts the clock measurement.
-    let mut report = silent("it was not asked".into());
+    let mut report = silent("it was not queried".into());
     for asked in [&CheckupRequest::default(), request] {
         let (began, wall) = (Mono::now(), wall_ms());
         let answer = service.peers.ask(member.id, asked.clone(), PATIENCE).await;
@@ -113,7 +113,7 @@ pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeRepor
     let guard = service
         .feeder
         .lock()
-        .expect("no panic while held")
+        .expect("lock is not poisoned")
         .connect();
     let place = service.executor.place().clone();
     let until_s = service.common.keys.facts().until_s;
@@ -128,7 +128,7 @@ pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeRepor
         .shared
         .watchdog
         .lock()
-        .expect("no panic while held")
+        .expect("lock is not poisoned")
         .clone();
     // Reading files, resolving names and listing interfaces are blocking calls.
     let asked = tokio::task::spawn_blocking(move || NodeReport {

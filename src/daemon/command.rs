@@ -173,12 +173,12 @@ pub fn init(init: &Init) -> ExitCode {
         }
         let config = rpc::init(&paths, founding).map_err(failure)?;
         let founded = format!(
-            "cluster {} is founded with {} as node {}",
+            "created cluster {} with {} as node {}",
             config.cluster_name, config.name, config.node
         );
-        let next = "`systole token --short` lets another machine in";
+        let next = "run `systole token --short` to add another node";
         Ok(match init.manner.start(NODE, init.node.dir.as_deref())? {
-            true => format!("{founded}, and runs; {next}"),
+            true => format!("{founded}, and started it; {next}"),
             false => format!("{founded}; start it with `systole daemon`"),
         })
     })
@@ -214,7 +214,7 @@ pub fn join(join: &Join) -> ExitCode {
             config.name, config.node, config.cluster_name
         );
         Ok(match join.manner.start(NODE, join.node.dir.as_deref())? {
-            true => format!("{joined}, and runs"),
+            true => format!("{joined}, and is running"),
             false => format!("{joined}; start it with `systole daemon`"),
         })
     })
@@ -247,19 +247,23 @@ pub fn links(dir: &Path, force: bool) -> ExitCode {
             .map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
         let mut text = format!("{} links in {}", made.links, dir.display());
         for path in &made.kept {
-            text.push_str(&format!("\nwhat was there is kept as {}", path.display()));
+            text.push_str(&format!(
+                "\nthe existing file was saved as {}",
+                path.display()
+            ));
         }
         if made.left.is_empty() {
             return Ok(text);
         }
-        text.push_str("; these names belong to others and were left alone:");
+        text.push_str("; these names are used by other files and were left alone:");
         for (path, what) in &made.left {
             text.push_str(&format!("\n  {} ({what})", path.display()));
         }
         text.push_str(if force {
             "\nmove them away, or choose another directory"
         } else {
-            "\n--force puts files and links aside (NAME.saved); or choose another directory that is searched first"
+            "\n--force renames existing files and links to NAME.saved; or choose another \
+             directory that comes earlier in PATH"
         });
         Err((CrmExit::EXISTS, text))
     })
@@ -296,7 +300,8 @@ pub fn unit(remote: bool, web: bool) -> ExitCode {
         let program = program.display().to_string();
         if program.contains(|c: char| c.is_whitespace() || "%$\"'\\".contains(c)) {
             let text = format!(
-                "systemd would not understand the path {program}: put the program elsewhere"
+                "the path {program} contains characters that are special to systemd: move the \
+                 binary elsewhere"
             );
             return Err((CrmExit::CONFIG, text));
         }

@@ -70,7 +70,7 @@ impl Containers {
         let introduced = rpc::introduce(&self.keys, server, introduction, sign).await;
         let introduced = introduced.map_err(|e| e.to_string())?;
         if introduced {
-            tracing::info!("container {name} has a certificate");
+            tracing::info!("issued a certificate to container {name}");
         }
         Ok(introduced)
     }

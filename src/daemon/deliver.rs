@@ -44,7 +44,7 @@ pub(super) fn taken(me: &presence::View, life: u64) -> Result<(), &'static str> 
         return Err("it holds no run lease");
     }
     if me.incarnation != life {
-        return Err("the order is for an earlier life of this node");
+        return Err("the command is for an earlier incarnation of this node");
     }
     Ok(())
 }
@@ -122,7 +122,7 @@ pub(super) fn order(
     let Some(life) = lives.borrow().get(&to).copied() else {
         // The coordinator was notified of this before it issued the command, and may not be
         // notified again.
-        let why = format!("node {to} is not there: nothing is ordered");
+        let why = format!("node {to} is offline: the command was not sent");
         return teller.not_done(command.key().clone(), why);
     };
     let request = PeerRequest::Execute {
@@ -138,18 +138,18 @@ pub(super) fn order(
                     Ok(PeerAnswer::Refused(why)) => {
                         refusals += 1;
                         if refusals == REFUSALS {
-                            tracing::warn!("node {to} refuses an order: {why}");
+                            tracing::warn!("node {to} rejected a command: {why}");
                             let PeerRequest::Execute { command, .. } = &request else {
                                 return;
                             };
-                            let why = format!("node {to} refuses the order: {why}");
+                            let why = format!("node {to} rejected the command: {why}");
                             return teller.not_done(command.key().clone(), why);
                         }
                     }
                     Ok(_) => return,
                     // The coordinator gives up when the failure detector does; until then the node
                     // may respond.
-                    Err(e) => tracing::debug!("an order did not reach node {to}: {e}"),
+                    Err(e) => tracing::debug!("failed to send a command to node {to}: {e}"),
                 }
                 tokio::time::sleep(AGAIN).await;
             }
@@ -157,7 +157,7 @@ pub(super) fn order(
         tokio::select! {
             () = delivery => {}
             _ = lives.wait_for(|now| now.get(&to) != Some(&life)) => {
-                tracing::debug!("an order to node {to} ends with that life of it");
+                tracing::debug!("dropped a command for node {to}: its incarnation has ended");
             }
         }
     });
@@ -168,7 +168,7 @@ pub(super) fn tell(peers: &Peers, to: NodeId, request: PeerRequest) {
     let peers = peers.clone();
     tokio::spawn(async move {
         if let Err(e) = peers.call(to, &request).await {
-            tracing::debug!("a message did not reach node {to}: {e}");
+            tracing::debug!("failed to send a message to node {to}: {e}");
         }
     });
 }

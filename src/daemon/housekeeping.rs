@@ -125,7 +125,7 @@ impl Chore {
     fn told(&self) -> String {
         match self {
             Chore::TakeBack(number) => {
-                format!("change {number} taken back: nobody confirmed it in time")
+                format!("change {number} rolled back: not confirmed in time")
             }
             Chore::Clear(ids, _) => format!("expired: {}", ids.join(", ")),
         }

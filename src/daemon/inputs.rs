@@ -62,11 +62,14 @@ impl Keeper {
                     }
                     match shelf.keep(decided) {
                         Ok(Some(name)) => {
-                            tracing::info!("transition {number}: its input is kept as {name}.bz2");
+                            tracing::info!(
+                                "transition {number}: saved scheduler input as {name}.bz2"
+                            );
                         }
                         Ok(None) => {}
                         Err(error) => tracing::warn!(
-                            "the input of transition {number} is not kept, so it can't be explained later: {error}"
+                            "failed to save the scheduler input of transition {number}, so it \
+                             cannot be explained later: {error}"
                         ),
                     }
                 }
@@ -79,7 +82,7 @@ impl Keeper {
         let number = decided.transition;
         if self.decisions.try_send(decided).is_err() {
             tracing::warn!(
-                "the input of transition {number} is not kept: the disk is slower than decisions are made"
+                "dropped the scheduler input of transition {number}: the disk cannot keep up"
             );
         }
     }

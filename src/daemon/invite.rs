@@ -58,19 +58,20 @@ impl Invited {
             AdminAnswer::Json(told) => serde_json::from_value(told).map_err(|e| {
                 (
                     CrmExit::PROTOCOL,
-                    format!("the daemon's answer can't be read: {e}"),
+                    format!("failed to parse the daemon's response: {e}"),
                 )
             })?,
             AdminAnswer::Failed { exit, message } if message.starts_with("nothing is called") => {
-                let why = "the daemon on this machine is of an earlier release, which lets nobody in over the network: \
-                           `systemctl restart systole` starts the one that is installed";
+                let why = "the daemon on this machine is from an earlier release that does not support \
+                     web access over the network: run `systemctl restart systole` to start the \
+                     installed version";
                 return Err((exit, why.to_owned()));
             }
             AdminAnswer::Failed { exit, message } => return Err((exit, message)),
             _ => {
                 return Err((
                     CrmExit::PROTOCOL,
-                    "the daemon answered something else".into(),
+                    "unexpected response from the daemon".into(),
                 ));
             }
         };
@@ -95,7 +96,8 @@ impl Invited {
             });
         }
         if valid.is_some() {
-            let why = "a link is always good for 5 minutes: --valid goes with --name, for a program's token";
+            let why = "a login link is always valid for 5 minutes: --valid applies only to API tokens \
+                 (--name)";
             return Err((CrmExit::USAGE, why.to_owned()));
         }
         Ok(match &self.revoke {
@@ -121,8 +123,9 @@ fn seconds(text: &str) -> Result<i64, Failure> {
 fn note(link: &str, code: &str, fingerprint: &str) -> String {
     let page = link.split_once("/login").map_or(link, |it| it.0);
     format!(
-        "{link}\n\nThis link lets one browser in, with your rights, within 5 minutes. Or open {page} and type {code}\n\
-         The browser may not know the certificate yet. It is the right one if its SHA-256 fingerprint is\n{fingerprint}"
+        "{link}\n\nThis link logs in one browser with your permissions and is valid for 5 \
+         minutes. Or open {page} and enter {code}\nIf the browser does not trust the certificate \
+         yet, check that its SHA-256 fingerprint is\n{fingerprint}"
     )
 }
 
@@ -139,15 +142,15 @@ fn nobody_there(paths: &Paths) -> String {
     match TcpStream::connect_timeout(&at, KNOCK) {
         Ok(_) => String::new(),
         Err(e) => format!(
-            "\n\nNothing answers there yet ({e}): systemctl enable systole-web && systemctl restart systole-web"
+            "\n\nThe web server is not responding ({e}). Run: systemctl enable systole-web && \
+             systemctl restart systole-web"
         ),
     }
 }
 
 fn table(tokens: &[Entry]) -> String {
     if tokens.is_empty() {
-        return "there are no tokens of programs: `systole token --web --name NAME` makes one"
-            .into();
+        return "there are no API tokens: create one with `systole token --web --name NAME`".into();
     }
     let width = |of: fn(&Entry) -> usize| tokens.iter().map(of).max().unwrap_or_default();
     let (name, user) = (width(|it| it.name.len()), width(|it| it.user.len()));

@@ -46,7 +46,7 @@ pub fn init() {
     // Tests start several daemons in one process; they share the first subscriber.
     let _ = done;
     if let Some(e) = failed {
-        tracing::warn!("there is no log in the file of {LOG_FILE}: {e}");
+        tracing::warn!("failed to open the log file set in {LOG_FILE}: {e}");
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) fn describe(data: &Path, config: &NodeConfig) -> Describe {
         let written = std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, &path));
         if let Err(error) = written {
             tracing::warn!(
-                "clients don't find the members in {}: {error}",
+                "failed to write the member list to {}: {error}",
                 path.display()
             );
         }

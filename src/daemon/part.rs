@@ -73,10 +73,10 @@ impl Parts {
     fn collect(&self, wanted: &PartWanted) -> PartAnswer {
         let number = Uuid::new_v4();
         {
-            let mut all = self.all.lock().expect("no panic while held");
+            let mut all = self.all.lock().expect("lock is not poisoned");
             if all.len() >= MOST {
                 return PartAnswer::Failed(format!(
-                    "{MOST} reports are being collected there: try again in a few minutes"
+                    "the node is already collecting {MOST} reports: try again in a few minutes"
                 ));
             }
             all.insert(number, Part::Collecting);
@@ -95,7 +95,7 @@ impl Parts {
     }
 
     fn put(&self, number: Uuid, part: Option<Part>) {
-        let mut all = self.all.lock().expect("no panic while held");
+        let mut all = self.all.lock().expect("lock is not poisoned");
         match part {
             Some(part) => all.insert(number, part),
             None => all.remove(&number),
@@ -111,11 +111,14 @@ impl Parts {
         let _ = std::fs::remove_file(&dest);
         match (ended.how, opened) {
             (How::Exited(0), Ok((length, file))) => Ok((file, length)),
-            (How::Exited(0), Err(e)) => Err(format!("its report is gone: {e}")),
-            (How::TimedOut, _) => Err(format!("not collected within {} s", PATIENCE.as_secs())),
+            (How::Exited(0), Err(e)) => Err(format!("failed to open the node's report: {e}")),
+            (How::TimedOut, _) => Err(format!(
+                "collecting the report timed out after {} s",
+                PATIENCE.as_secs()
+            )),
             (How::CannotExec(_, why), _) => Err(why),
             (How::Exited(_), _) => Err(ended.stderr.text().trim().to_owned()),
-            (how, _) => Err(format!("crm_report ended: {how:?}")),
+            (how, _) => Err(format!("crm_report failed: {how:?}")),
         }
     }
 
@@ -133,10 +136,10 @@ impl Parts {
     }
 
     fn read(&self, number: Uuid, offset: u64) -> PartAnswer {
-        let file = match self.all.lock().expect("no panic while held").get(&number) {
+        let file = match self.all.lock().expect("lock is not poisoned").get(&number) {
             None => {
                 let kept = KEPT.as_secs();
-                let why = format!("it was fetched already, or not within {kept} s");
+                let why = format!("the report was already fetched, or expired after {kept} s");
                 return PartAnswer::Failed(why);
             }
             Some(Part::Collecting) => return PartAnswer::Collecting,
@@ -146,7 +149,7 @@ impl Parts {
         let answer = file.and_then(|(file, of)| {
             let mut bytes = vec![0; PIECE];
             let read = file.read_at(&mut bytes, offset);
-            let read = read.map_err(|e| format!("its report can't be read: {e}"))?;
+            let read = read.map_err(|e| format!("failed to read the node's report: {e}"))?;
             let bytes = STANDARD.encode(&bytes[..read]);
             Ok(PartAnswer::Piece { bytes, of })
         });

@@ -27,7 +27,8 @@ pub(super) fn check(
     let mut wrong = Vec::new();
     if matches!(name.as_str().split('.').next(), Some("localhost") | None) {
         wrong.push(format!(
-            "`{name}` is what every machine calls itself: give it a name by `hostnamectl set-hostname NAME`, or use --name"
+            "`{name}` is not a unique host name: set one with `hostnamectl set-hostname NAME`, or \
+             use --name"
         ));
     }
     wrong.extend(clock(wall_s(), cluster_s));
@@ -44,7 +45,7 @@ pub(super) fn check(
         false => Err((
             CrmExit::CONFIG,
             format!(
-                "this node could not work, so nothing was written:\n  {}\n--force does it all the same",
+                "preflight checks failed; no changes made:\n  {}\nuse --force to skip these checks",
                 wrong.join("\n  ")
             ),
         )),
@@ -52,7 +53,7 @@ pub(super) fn check(
 }
 
 fn clock(here_s: i64, cluster_s: Option<i64>) -> Option<String> {
-    let cure = "set it, for instance by `timedatectl set-ntp true`";
+    let cure = "set the clock, for example with `timedatectl set-ntp true`";
     if here_s < BUILT_S {
         let shown = jiff::Timestamp::from_second(here_s).unwrap_or_default();
         return Some(format!("this machine's clock says {shown}: {cure}"));
@@ -125,9 +126,14 @@ pub(super) fn only() -> Result<SocketAddr, Failure> {
     found.sort();
     let choices: Vec<String> = found.iter().map(|ip| format!("--address {ip}")).collect();
     let text = match choices.is_empty() {
-        true => "this machine has no address by which others could find it: give it one, then use --address".into(),
+        true => {
+            "this machine has no address that other nodes could reach: configure one, then use \
+             --address"
+                .into()
+        }
         false => format!(
-            "by which address do the other machines find this one? {} (several may be given, one for each network)",
+            "this machine has several addresses; choose the one for cluster traffic: {} (several \
+             may be given, one for each network)",
             choices.join(", or ")
         ),
     };

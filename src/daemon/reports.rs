@@ -56,7 +56,7 @@ impl Writer {
             name,
             teller,
         };
-        supervisor.spawn("the writer of results", task.write_all(inbox, lives));
+        supervisor.spawn("the result writer", task.write_all(inbox, lives));
         Self {
             reports,
             life,
@@ -184,14 +184,14 @@ pub(super) async fn write_until_done(raft: &Raft, write: ClientWrite) -> Written
         match raft.write(write.clone()).await {
             Ok(answer) => {
                 if let Some(message) = answer.outcome.message() {
-                    tracing::error!("a result was not accepted: {message}");
+                    tracing::error!("the CIB rejected an operation result: {message}");
                     return Written::Refused;
                 }
                 return Written::Yes;
             }
             Err(crate::raft::Error::Stopped(_)) => return Written::No,
             Err(e) => {
-                tracing::warn!("a result is not written yet: {e}");
+                tracing::warn!("failed to write an operation result; retrying: {e}");
                 tokio::time::sleep(AGAIN).await;
             }
         }

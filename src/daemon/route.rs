@@ -125,7 +125,7 @@ impl Router {
     /// Routes events until a component exits, and returns a message that names it.
     pub(super) async fn run(mut self, inbox: Inbox) -> String {
         let Err(component) = self.route(inbox).await;
-        format!("{component} has ended unexpectedly")
+        format!("{component} exited unexpectedly")
     }
 
     async fn route(&mut self, mut inbox: Inbox) -> Result<std::convert::Infallible, &'static str> {
@@ -160,9 +160,7 @@ impl Router {
                 Input::Change(Ok(Some(change))) => self.on_change(&change).await,
                 Input::Change(Ok(None)) => return Err("raft"),
                 Input::Change(Err(missed)) => {
-                    tracing::warn!(
-                        "missed {missed} changes of the CIB; going on from the newest state"
-                    );
+                    tracing::warn!("missed {missed} CIB changes; continuing from the latest state");
                     self.members_changed().await;
                     self.step(Event::Missed).await;
                 }
@@ -275,7 +273,7 @@ impl Router {
                     .shared
                     .waiting
                     .lock()
-                    .expect("no panic while held")
+                    .expect("lock is not poisoned")
                     .remove(&request.tag);
                 if let Some(waiting) = waiting {
                     let _ = waiting.send(outcome.result);
@@ -296,10 +294,10 @@ impl Router {
             }
             Out::PoweredOff(name) => self.step(Event::PoweredOff(name)).await,
             Out::Panic(why) => {
-                tracing::error!("this node is told to fence itself: {why}");
+                tracing::error!("this node was requested to fence itself: {why}");
                 // Exiting is not enough: the daemon would be restarted and its resources would keep
                 // running.
-                self.feeder.lock().expect("no panic while held").reset();
+                self.feeder.lock().expect("lock is not poisoned").reset();
                 // An older guard does not know the reset message. Without lease updates it stops
                 // all resources when the lease expires, and kills this daemon.
                 tokio::time::sleep(Duration::from_secs(20)).await;
@@ -333,7 +331,7 @@ impl Router {
             self.presence.on_renewal(move |view| {
                 renewals
                     .lock()
-                    .expect("no panic while held")
+                    .expect("lock is not poisoned")
                     .send(view.until, view.heard);
             });
             self.step(Event::OwnershipKept).await;
@@ -348,7 +346,7 @@ impl Router {
             upgrade.quiet_since = None;
         } else if now.since(*upgrade.quiet_since.get_or_insert(now)) >= GUARD_UPGRADE_MS {
             upgrade.is_done = true;
-            let mut feeder = self.feeder.lock().expect("no panic while held");
+            let mut feeder = self.feeder.lock().expect("lock is not poisoned");
             if feeder.is_outdated() {
                 tracing::info!("replacing the guard, which runs an earlier binary");
                 self.new_guard_at = now;
@@ -392,7 +390,7 @@ impl Router {
     /// leader. If a node fails, this is when the outage of its resources began.
     fn note_who_is_heard(&self) {
         let (now, leadership) = (Mono::now(), *self.raft.leadership().borrow());
-        let mut heard = self.shared.heard.lock().expect("no panic while held");
+        let mut heard = self.shared.heard.lock().expect("lock is not poisoned");
         if leadership.mine {
             for (id, state, ago_ms) in self.presence.view().peers {
                 // For a peer that this leader has never heard from, the earlier timestamp is more
@@ -412,7 +410,7 @@ impl Router {
     /// Polls the watchdog status, which is part of this node's lease-expiry policy.
     async fn look_at_watchdog(&mut self) {
         if self.watchdog.look(Mono::now(), &self.feeder) {
-            *self.shared.watchdog.lock().expect("no panic while held") = self.watchdog.state();
+            *self.shared.watchdog.lock().expect("lock is not poisoned") = self.watchdog.state();
             let (timeout_ms, disks) = (self.watchdog.armed_ms(), self.watchdog.disks());
             self.step(Event::Watchdog(timeout_ms, disks)).await;
         }

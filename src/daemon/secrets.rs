@@ -131,7 +131,7 @@ pub(super) async fn ask_member(
     let call = PeerRequest::from(PeerCall::Secrets(ask));
     match tokio::time::timeout(PATIENCE, peers.call(id, &call)).await {
         Ok(answer) => answer.map_err(|why| why.to_string()),
-        Err(_) => Err(format!("no answer within {} s", PATIENCE.as_secs())),
+        Err(_) => Err(format!("no response within {} s", PATIENCE.as_secs())),
     }
 }
 
@@ -234,10 +234,10 @@ pub(super) async fn look(
             .any(|it| (&it.rsc, &it.param) == (&key.0, &key.1));
         let what = format!("the secret {} of {}", key.1, key.0);
         match answer(folder.to_owned(), SecretAsk::Keep(secret)).await {
-            PeerAnswer::Refused(why) => tracing::warn!("{what} can't be kept here: {why}"),
-            _ if key.0 == OWNER => tracing::debug!("{what} came from another node"),
+            PeerAnswer::Refused(why) => tracing::warn!("failed to store {what}: {why}"),
+            _ if key.0 == OWNER => tracing::debug!("received {what} from another node"),
             _ => {
-                tracing::info!("{what} came from another node");
+                tracing::info!("received {what} from another node");
                 missing -= usize::from(was_missing);
             }
         }

@@ -94,7 +94,7 @@ impl PeerService for Service {
             }
             PeerRequest::NotDone { key, why } => {
                 if !self.raft.leadership().borrow().mine {
-                    return PeerAnswer::Refused("this node does not lead".into());
+                    return PeerAnswer::Refused("this node is not the leader".into());
                 }
                 self.coordinator
                     .tell(coordinator::Event::NotDone { key, why });
@@ -119,7 +119,7 @@ impl PeerService for Service {
             PeerRequest::Shutdown { term } => {
                 if term < Term(self.newest.load(Ordering::Acquire)) {
                     return PeerAnswer::Refused(format!(
-                        "order of the deposed leader of term {term}"
+                        "command from the deposed leader of term {term}"
                     ));
                 }
                 let _ = self.asks.send(Ask::MayLeave);
@@ -206,7 +206,7 @@ impl Service {
             .shared
             .overlay
             .lock()
-            .expect("no panic while held")
+            .expect("lock is not poisoned")
             .clone();
         overlay.unwrap_or_else(|| self.raft.local().cib.clone())
     }
@@ -215,7 +215,7 @@ impl Service {
         self.shared
             .overlay
             .lock()
-            .expect("no panic while held")
+            .expect("lock is not poisoned")
             .is_some()
     }
 
@@ -342,7 +342,8 @@ impl Service {
             }
             (None, AdminRequest::Explain { object, .. }) => Err((
                 CrmExit::USAGE,
-                format!("`crm explain {object}` asks the policy itself, on the CIB it reads"),
+                format!("`crm explain {object}` runs the policy engine in the client; the daemon does \
+                     not handle it"),
             )),
             (None, AdminRequest::Call(name, body)) => {
                 let call = AdminCall::read(&name, body);
@@ -368,7 +369,7 @@ impl Service {
                 | AdminRequest::Log { .. }
                 | AdminRequest::Show { .. }
                 | AdminRequest::About { .. },
-            ) => Err((CrmExit::USAGE, "this request wants a stream".into())),
+            ) => Err((CrmExit::USAGE, "this request requires a stream".into())),
         }
     }
 
@@ -401,7 +402,7 @@ impl Service {
             return Err((
                 CrmExit::QUORUM,
                 format!(
-                    "nothing can be changed here now: {} {}",
+                    "changes are not possible now: {} {}",
                     self.name,
                     text.unwrap_or_default()
                 ),
@@ -411,8 +412,8 @@ impl Service {
             return Err((
                 CrmExit::QUORUM,
                 format!(
-                    "{} is cut off from the majority of the cluster, so nothing can be changed here; \
-                     see `crm cluster status` for who is missing",
+                    "{} is cut off from the majority of the cluster (no quorum), so changes are \
+                     not possible on this node; see `crm cluster status` for the missing nodes",
                     self.name
                 ),
             ));
@@ -477,8 +478,8 @@ impl Service {
             Some(host) => Err((
                 CrmExit::UNSAFE,
                 format!(
-                    "`{node}` is up ({host} is connected to it), and to confirm says that it is certainly off: switch it \
-                     off first, or have it fenced (`stonith_admin --fence {node}`)"
+                    "`{node}` is up ({host} is connected to it), so it cannot be confirmed as \
+                     powered off: power it off first, or fence it (`stonith_admin --fence {node}`)"
                 ),
             )),
         }
@@ -496,8 +497,9 @@ impl Service {
         let there = active && (devices::fencing_enabled(&cib) || self.raft.responds(id).await);
         if id == self.me || there {
             let why = format!(
-                "`{node}` is up, and to confirm says that it is certainly off: what it runs would be started elsewhere, too; \
-                 switch it off first, or have it fenced (`crm node fence {node}`)"
+                "`{node}` is up, so it cannot be confirmed as powered off: its resources would \
+                 also be started elsewhere; power it off first, or fence it (`crm node fence \
+                 {node}`)"
             );
             return Err((CrmExit::UNSAFE, why));
         }
@@ -513,7 +515,7 @@ impl Service {
         self.shared
             .waiting
             .lock()
-            .expect("no panic while held")
+            .expect("lock is not poisoned")
             .insert(tag.clone(), answer);
         let command = fencer::Command::Fence(request);
         self.fencer
@@ -523,12 +525,13 @@ impl Service {
         self.shared
             .waiting
             .lock()
-            .expect("no panic while held")
+            .expect("lock is not poisoned")
             .remove(&tag);
         match result {
             Ok(Ok(result)) => result,
             _ => Err(fencer::Failure::TimedOut(
-                "no result in time: whether the node is dead is unknown".into(),
+                "timed out waiting for the result: it is unknown whether the node was fenced"
+                    .into(),
             )),
         }
     }

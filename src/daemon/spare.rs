@@ -65,7 +65,10 @@ impl Router {
             return;
         };
         let name = super::route::name_of(&state.members, id);
-        tracing::warn!("a voter is gone for longer than {OPTION}: {name} is a {role} from now on");
+        tracing::warn!(
+            "a voter has been offline for longer than {OPTION}: changing the role of {name} to \
+             {role}"
+        );
         let raft = self.raft.clone();
         tokio::spawn(async move {
             if let Err(e) = raft.change(ClusterChange::SetRole { id, role }).await {

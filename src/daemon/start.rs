@@ -107,7 +107,8 @@ async fn outlive_hangups() {
     };
     while hangups.recv().await.is_some() {
         tracing::info!(
-            "SIGHUP changes nothing: the configuration is the cluster's; `systemctl reload systole` reads this machine's settings"
+            "ignoring SIGHUP: the cluster configuration needs no reload; run `systemctl reload \
+             systole` to reload this machine's settings"
         );
     }
 }
@@ -116,7 +117,7 @@ async fn outlive_hangups() {
 pub(super) fn die_with_parent() {
     let kill = Some(rustix::process::Signal::KILL);
     if let Err(e) = rustix::process::set_parent_process_death_signal(kill) {
-        tracing::warn!("cannot end together with its parent: {e}");
+        tracing::warn!("failed to set the parent-death signal: {e}");
     }
 }
 
@@ -125,7 +126,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     let config = Arc::new(NodeConfig::load(&paths)?);
     let timing = timing(&config, options.profile.as_deref())?;
     let (me, name) = (config.node, config.name.clone());
-    let program = std::env::current_exe().context("failed to find this program")?;
+    let program = std::env::current_exe().context("failed to find the path of this binary")?;
     prepare(&paths, &program)?;
 
     let keys = keyring(&paths, &config)?;
@@ -176,8 +177,8 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         actions_per_node: 2 * std::thread::available_parallelism().map_or(2, usize::from),
         startup_grace_ms: timing.startup_grace_ms,
     };
-    let keeper =
-        Keeper::start(&paths.data).context("failed to start the thread that keeps inputs")?;
+    let keeper = Keeper::start(&paths.data)
+        .context("failed to start the thread that saves scheduler inputs")?;
     let kept = Mutex::new(Kept::default());
     let planner = move |cib: &crate::cib::Cib, before: i64| {
         let mut kept = kept.lock().unwrap_or_else(|poisoned| {
@@ -346,7 +347,9 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         fencer: fencer_out,
         attributes: attributes_out,
         asks: asks_in,
-        wants: raft.wants().context("somebody else listens to raft")?,
+        wants: raft
+            .wants()
+            .context("the Raft request channel is already in use")?,
     };
     let routing = tokio::spawn(router.run(inbox));
     supervisor.spawn("the address watcher", addresses.follow(raft.clone()));
@@ -379,7 +382,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         _ = interrupt.recv() => None,
         () = stopper.wanted() => None,
         why = raft.stopped() => Some(format!("raft has stopped: {why}")),
-        ended = routing => Some(ended.unwrap_or_else(|e| format!("the daemon's loop failed: {e}"))),
+        ended = routing => Some(ended.unwrap_or_else(|e| format!("the daemon's main loop failed: {e}"))),
         Some(why) = failures.recv() => Some(why),
     };
     if let Some(why) = broken {
@@ -389,7 +392,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
     let mut end = stop::End::InOrder;
     if role == MemberRole::Witness {
-        tracing::info!("{name} leaves");
+        tracing::info!("{name} is shutting down");
     } else {
         let leave = stop::Leave {
             raft: &raft,
@@ -408,17 +411,17 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         && raft.local().members.len() > 1
         && let Err(e) = raft.step_down(None).await
     {
-        tracing::info!("nobody took over leadership: {e}");
+        tracing::info!("no other node took over leadership: {e}");
     }
     if executor.picture().active.is_empty() {
         raft.leave().await;
     }
     raft.shutdown().await;
     if end == stop::End::InOrder {
-        feeder.lock().expect("no panic while held").bye();
+        feeder.lock().expect("lock is not poisoned").bye();
     }
     alerts.finish().await;
-    tracing::info!("{name} has left");
+    tracing::info!("cluster services stopped on {name}");
     Ok(())
 }
 
@@ -515,12 +518,12 @@ fn close_to_others(data: &Path) -> std::io::Result<()> {
 /// Sets up the directories, the built-in agents, and the tool symlinks for agents.
 pub(super) fn prepare(paths: &Paths, program: &Path) -> anyhow::Result<()> {
     let closed = close_to_others(&paths.data);
-    closed.with_context(|| format!("failed to set who may read {}", paths.data.display()))?;
+    closed.with_context(|| format!("failed to set permissions on {}", paths.data.display()))?;
     crate::agents::install(&paths.data.join("agents"), program)?;
     let made = crate::cli::links::make(&paths.data.join("tools"), program, true)?;
     for (path, what) in &made.left {
         tracing::warn!(
-            "agents do not find our tool {}: it is {what}",
+            "failed to create the tool link {} for agents: the existing entry is {what}",
             path.display()
         );
     }
@@ -537,7 +540,7 @@ fn executor_config(
     let containers = Arc::clone(containers);
     let feeder = Arc::clone(feeder);
     let tell = move |rsc: &_, stop: Option<&_>| {
-        let mut feeder = feeder.lock().expect("no panic while held");
+        let mut feeder = feeder.lock().expect("lock is not poisoned");
         feeder.resource(rsc, stop)
     };
     executor::shell::Config {
@@ -600,7 +603,7 @@ fn plan(cib: &crate::cib::Cib, before: i64, kept: &mut Kept, keeper: &Keeper) ->
     }
     for violation in &blocked {
         tracing::warn!(
-            "part of the plan can't be carried out: {violation}; see `crm explain --transition`"
+            "part of the transition is blocked: {violation}; see `crm explain --transition`"
         );
     }
     if wrong.is_empty() {
@@ -609,7 +612,8 @@ fn plan(cib: &crate::cib::Cib, before: i64, kept: &mut Kept, keeper: &Keeper) ->
     // The graph violates an invariant, so none of it is executed.
     for violation in wrong {
         tracing::error!(
-            "the policy's graph is wrong, so nothing is done: {violation}; its input is kept, see `crm history`"
+            "the policy engine produced an invalid graph, so no actions are executed: \
+             {violation}; its input was saved, see `crm history`"
         );
     }
     Graph::default()

@@ -77,11 +77,11 @@ impl Stopper {
 
     /// Returns what the shutdown is waiting for.
     pub(super) fn waits_for(&self) -> Option<String> {
-        self.waits_for.lock().expect("no panic while held").clone()
+        self.waits_for.lock().expect("lock is not poisoned").clone()
     }
 
     fn says(&self, text: &str) {
-        *self.waits_for.lock().expect("no panic while held") = Some(text.to_owned());
+        *self.waits_for.lock().expect("lock is not poisoned") = Some(text.to_owned());
     }
 }
 
@@ -209,16 +209,14 @@ impl fmt::Display for Waits<'_> {
         if !active.is_empty() {
             write!(f, "still active here: {}", active.join(", "))?;
         } else if self.alone {
-            f.write_str("nothing is active here any more")?;
+            f.write_str("all resources stopped")?;
         } else {
-            f.write_str(
-                "nothing is active here any more, and the cluster has to let this node go",
-            )?;
+            f.write_str("all resources stopped; waiting for the cluster to confirm the shutdown")?;
         }
         if !running.is_empty() {
-            write!(f, "; under way: {}", running.join(", "))?;
+            write!(f, "; in progress: {}", running.join(", "))?;
         } else if !active.is_empty() && !self.alone {
-            f.write_str("; the cluster stops it when what depends on it has been stopped")?;
+            f.write_str("; waiting for dependent resources to stop first")?;
         }
         Ok(())
     }
@@ -242,17 +240,21 @@ impl Leave<'_> {
     /// // rules/cluster §12.3
     pub(super) async fn go(self) -> End {
         let began = Mono::now();
-        self.stopper.says("the cluster is asked for leave");
+        self.stopper
+            .says("requesting a graceful shutdown from the cluster");
         let place = Place::new(self.me, self.name.clone());
         let now_s = wall_s();
         let wish = attribute::set(&place, None, "shutdown", Some(&now_s.to_string()));
         let noted = self.write(wish).await;
         if noted {
             tracing::info!(
-                "asked the cluster for leave; waiting until what runs here has moved away"
+                "requested a graceful shutdown; waiting for this node's resources to move away"
             );
         } else {
-            tracing::warn!("the cluster does not answer: stopping what runs here without it");
+            tracing::warn!(
+                "the cluster did not accept the shutdown request in time: stopping this node's \
+                 resources locally"
+            );
             let _ = self.asks.send(Ask::LeaveAlone);
         }
         let escalation = options::duration_ms(&self.raft.local().cib, "shutdown-escalation");
@@ -270,7 +272,8 @@ impl Leave<'_> {
                 Next::Go(end) => break end,
                 Next::HelpYourself => {
                     tracing::warn!(
-                        "the cluster does not reach this node any more: stopping what runs here without it"
+                        "lost contact with the cluster during shutdown: stopping this node's \
+                         resources locally"
                     );
                     let _ = self.asks.send(Ask::LeaveAlone);
                 }
@@ -282,14 +285,18 @@ impl Leave<'_> {
                 now.since(*at) >= AGAIN_MS || *before != text && now.since(*at) >= 1_000
             });
             if news {
-                tracing::info!("leaves since {} s: {text}", now.since(began) / 1000);
+                tracing::info!(
+                    "shutdown in progress ({} s): {text}",
+                    now.since(began) / 1000
+                );
                 said = Some((now, text));
             }
             let _ = tokio::time::timeout(LOOK, left.changed()).await;
         };
         match end {
             End::InHaste => tracing::error!(
-                "gives up after {} s: {} still runs here; this node's guard stops it when its lease has run out",
+                "shutdown timed out after {} s with resources still active: {}; this node's guard \
+                 stops them when its lease expires",
                 Mono::now().since(began) / 1000,
                 self.seen(false, &mut spared).active.join(", ")
             ),
@@ -301,7 +308,7 @@ impl Leave<'_> {
                     ..Membership::default()
                 };
                 if !self.write(gone.command(&place, wall_s())).await {
-                    tracing::warn!("the cluster did not hear that nothing runs here any more");
+                    tracing::warn!("failed to record this node's clean shutdown in the CIB");
                 }
             }
             End::InOrder => {}

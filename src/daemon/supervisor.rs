@@ -112,8 +112,8 @@ impl Watched {
             Stall::new("the coordinator", LOOP_CHECKS),
             Stall::new("the executor", LOOP_CHECKS),
             Stall::new("the fencer", LOOP_CHECKS),
-            Stall::new("the daemon's loop", LOOP_CHECKS),
-            Stall::new("the policy", POLICY_CHECKS),
+            Stall::new("the daemon's main loop", LOOP_CHECKS),
+            Stall::new("the policy engine", POLICY_CHECKS),
         ];
         loop {
             std::thread::sleep(CHECK);

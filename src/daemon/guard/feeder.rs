@@ -102,7 +102,7 @@ impl Feeder {
         }
         self.lease = Some(lease);
         if !self.connect() {
-            return Err(std::io::Error::other("no guard listens"));
+            return Err(std::io::Error::other("no guard is listening"));
         }
         self.say(&Word::Lease(lease))
     }
@@ -192,7 +192,7 @@ impl Feeder {
         let mut line = serde_json::to_vec(word).map_err(std::io::Error::other)?;
         line.push(b'\n');
         let Some(stream) = &mut self.stream else {
-            return Err(std::io::Error::other("no guard listens"));
+            return Err(std::io::Error::other("no guard is listening"));
         };
         let said = stream.write_all(&line).and_then(|()| {
             if word.is_answered() {

@@ -69,7 +69,12 @@ pub(super) fn serve(
     let mut journal = journal.and_then(|dir| {
         let opened = Journal::open(dir, &mut watch, Mono::now());
         opened
-            .inspect_err(|e| tracing::warn!("the guard keeps no journal in {}: {e}", dir.display()))
+            .inspect_err(|e| {
+                tracing::warn!(
+                    "failed to open the guard's journal in {}; continuing without it: {e}",
+                    dir.display()
+                )
+            })
             .ok()
     });
     if watchdog.is_some() {
@@ -182,7 +187,8 @@ fn finish(watchdog: Option<Watchdog>, stopped: bool) -> std::io::Result<()> {
     } = watchdog.state(Mono::now());
     if !watchdog.ends() {
         tracing::error!(
-            "not everything could be stopped: the watchdog {device} resets this machine within {timeout_ms} ms"
+            "failed to stop all resources: watchdog {device} resets this machine within \
+             {timeout_ms} ms"
         );
     }
     loop {
@@ -199,7 +205,8 @@ fn stay_in_memory() {
     let locked = locked.map_err(std::io::Error::from);
     if let Err(e) = locked.and_then(|()| read_in()) {
         tracing::info!(
-            "the guard may have to wait for a disk: {e}; run the daemon as root, or raise its LimitMEMLOCK"
+            "failed to lock the guard in memory, so it may block on disk I/O: {e}; run the daemon \
+             as root, or raise its LimitMEMLOCK"
         );
     }
 }
@@ -286,7 +293,7 @@ fn hear(
                     }
                 }
                 Err(e) => {
-                    tracing::warn!("the guard skips what it does not understand: {e}");
+                    tracing::warn!("the guard ignored an unrecognized message: {e}");
                     // An empty line cannot be mistaken for a real response.
                     if asks && daemon.stream.write_all(b"\n").is_err() {
                         daemon.open = false;
@@ -324,7 +331,7 @@ impl Daemon {
                 Err(_) => self.open = false,
             }
             if self.unread.len() > LINE {
-                tracing::warn!("a daemon says too much; not listening to it any more");
+                tracing::warn!("the guard closed a daemon's connection: message too long");
                 self.open = false;
                 self.unread.clear();
             }

@@ -26,7 +26,7 @@ const RESPAWN_MS: u64 = 500;
 /// Connects to this node's guard, and starts one if there is none. One that is stopping resources is
 /// waited for, so that the cluster sees what is left afterwards.
 pub(in crate::daemon) async fn start(paths: &Paths, program: &Path, feeder: &Mutex<Feeder>) {
-    let connected = || feeder.lock().expect("no panic while held").connect();
+    let connected = || feeder.lock().expect("lock is not poisoned").connect();
     if connected() {
         return;
     }
@@ -49,11 +49,14 @@ pub(in crate::daemon) async fn start(paths: &Paths, program: &Path, feeder: &Mut
         }
         told = Mono::now();
         if !std::mem::take(&mut was_there) {
-            tracing::error!("the guard does not answer, so nothing will be started on this node");
+            tracing::error!(
+                "the guard is not responding, so no resources will be started on this node"
+            );
             return;
         }
         tracing::warn!(
-            "what ran here before is still being stopped; this node takes part when that has ended"
+            "the guard is still stopping resources of the previous daemon; this node joins the \
+             cluster when that has finished"
         );
         let more = sd_notify::NotifyState::ExtendTimeoutUsec(2_000 * PATIENCE_MS);
         let _ = sd_notify::notify(&[more]);
@@ -64,7 +67,9 @@ pub(in crate::daemon) async fn start(paths: &Paths, program: &Path, feeder: &Mut
 pub(in crate::daemon) fn spawn(data: &Path, program: &Path) {
     let args = ["guard".as_ref(), "--dir".as_ref(), data.as_os_str()];
     if let Err(e) = process::detach(program, &args) {
-        tracing::error!("this node has no guard, so nothing can be started on it: {e}");
+        tracing::error!(
+            "failed to start the guard, so no resources can be started on this node: {e}"
+        );
     }
 }
 
@@ -104,7 +109,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     match watching.join() {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(e)) => {
-            tracing::error!("the guard cannot listen: {e}");
+            tracing::error!("the guard failed to listen on its socket: {e}");
             ExitCode::FAILURE
         }
         Err(_) => ExitCode::FAILURE,
@@ -114,7 +119,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
 fn watchdog(paths: &Paths, config: &NodeConfig) -> Option<Wanted> {
     let watchdog = config.watchdog.as_ref()?;
     let timeout_ms = watchdog.timeout_ms().unwrap_or_else(|e| {
-        tracing::error!("the timeout of the watchdog is taken for 5s: {e}");
+        tracing::error!("invalid watchdog timeout; using 5s: {e}");
         5_000
     });
     Some(Wanted {

@@ -46,14 +46,16 @@ pub(super) fn answer(mailbox: &Mailbox, is_older: bool) -> Answer {
     let (word, from) = (mailbox.message.map(Message::as_str), &mailbox.from);
     let end = match mailbox.message {
         Ok(Message::Clear) => return Answer::Nothing,
-        Ok(Message::Test) => return Answer::Clear(format!("a test of {from} has arrived")),
+        Ok(Message::Test) => return Answer::Clear(format!("received a test message from {from}")),
         Ok(Message::Exit) => {
-            let why = "only the end of the daemon ends the guard";
-            return Answer::Clear(format!("`exit` of {from} is ignored: {why}"));
+            let why = "the guard exits only when the daemon stops";
+            return Answer::Clear(format!("ignored `exit` from {from}: {why}"));
         }
         Err(number) => {
-            let why = "no order that this release knows";
-            return Answer::Clear(format!("{number} of {from} is ignored: it is {why}"));
+            let why = "unknown to this release";
+            return Answer::Clear(format!(
+                "ignored message type {number} from {from}: it is {why}"
+            ));
         }
         Ok(Message::Reset) => End::Reset,
         Ok(Message::Off) => End::Off,
@@ -62,7 +64,7 @@ pub(super) fn answer(mailbox: &Mailbox, is_older: bool) -> Answer {
     match is_older {
         false => Answer::Obey(end),
         true => Answer::Clear(format!(
-            "{from} had this machine ended before it was started ({})",
+            "cleared a poison pill that {from} sent before this boot ({})",
             word.unwrap_or_default()
         )),
     }
@@ -88,7 +90,9 @@ pub struct SharedDisk {
 /// the reason why it cannot.
 pub(super) fn obeys(disks: &[SharedDisk], timeout_ms: u64) -> Result<Disks, String> {
     if timeout_ms == 0 {
-        return Err("its watchdog is not armed, so nothing would end it without its disks".into());
+        return Err(
+            "its watchdog is not armed, so it would not be reset if it lost its disks".into(),
+        );
     }
     let hasty = |disk: &&SharedDisk| disk.msgwait_ms > 0 && disk.msgwait_ms < 2 * timeout_ms;
     if let Some(SharedDisk {
@@ -97,8 +101,9 @@ pub(super) fn obeys(disks: &[SharedDisk], timeout_ms: u64) -> Result<Disks, Stri
     {
         let (has, needs) = (msgwait_ms / 1_000, (2 * timeout_ms).div_ceil(1_000));
         return Err(format!(
-            "{device} has a msgwait of {has} s, and the watchdog needs {needs} s, twice its timeout: make the disk anew with \
-             `sbd -d {device} -4 {needs} create`, or lower the timeout in systole.toml"
+            "{device} has a msgwait of {has} s, but the watchdog needs {needs} s, twice its \
+             timeout: reinitialize the disk with `sbd -d {device} -4 {needs} create`, or lower \
+             the timeout in systole.toml"
         ));
     }
     if disks.iter().filter(|disk| disk.is_read).count() < enough(disks.len()) {
@@ -106,7 +111,7 @@ pub(super) fn obeys(disks: &[SharedDisk], timeout_ms: u64) -> Result<Disks, Stri
         let all = all.map(|disk| {
             disk.why
                 .clone()
-                .unwrap_or(format!("{} does not answer", disk.device))
+                .unwrap_or(format!("{} is not responding", disk.device))
         });
         return Err(all.collect::<Vec<String>>().join("; "));
     }

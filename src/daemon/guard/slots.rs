@@ -112,7 +112,7 @@ impl Watcher {
             let Err(e) = self.watch(&mut said);
             let why = e.to_string();
             if said.as_ref() != Some(&why) {
-                tracing::error!("this node can't read its slot: {why}");
+                tracing::error!("failed to read this node's SBD slot: {why}");
                 said = Some(why.clone());
             }
             self.say(Mono::now(), Err(why));
@@ -133,7 +133,7 @@ impl Watcher {
         let mut is_marked = is_of_this_boot(&mark);
         let pause_ms = u64::from(disk.header.loop_s.max(1)) * 500;
         tracing::info!(
-            "obeys slot {slot} of {}, which is {node}'s",
+            "watching SBD slot {slot} of {} for node {node}",
             self.path.display()
         );
         *said = None;
@@ -142,7 +142,7 @@ impl Watcher {
             let end = match answer(&disk.orders(slot, &node)?, !is_marked) {
                 Answer::Nothing => None,
                 Answer::Clear(why) => {
-                    tracing::warn!("the slot on {}: {why}", self.path.display());
+                    tracing::warn!("SBD slot on {}: {why}", self.path.display());
                     disk.order(slot, Message::Clear, &node)?;
                     None
                 }

@@ -80,7 +80,8 @@ pub(super) fn carry_out(place: &Place, register: &Path, job: &Job, progress: &Se
         // A start that keeps running unobserved could finish after its stop.
         let killed = process::kill_leftovers(register);
         tracing::error!(
-            "the daemon did not stop {} resources in time: killed it and {killed} of its agents, and stopping them",
+            "the daemon did not stop {} resources in time: killed it and {killed} of its agents; \
+             the guard is stopping the resources",
             job.tasks.len()
         );
         runtime.block_on(join_all(job.tasks.iter().map(|task| stopper.in_turn(task))))

@@ -143,7 +143,7 @@ impl Watchdog {
         if !devices.is_empty() {
             match Watchers::start(&wanted.slots) {
                 Ok(watchers) => watchdog.watchers = Some(watchers),
-                Err(e) => tracing::error!("this node does not read its slots: {e}"),
+                Err(e) => tracing::error!("failed to start polling this node's SBD slots: {e}"),
             }
         }
         if watchdog.device.is_some() {
@@ -156,7 +156,8 @@ impl Watchdog {
             tracing::info!("the watchdog {device} ({identity}) is armed: {timeout_ms} ms");
             if watchdog.is_endless {
                 tracing::warn!(
-                    "{device} can't be disarmed (nowayout), so this guard feeds it as long as the machine is up, also without a daemon"
+                    "{device} cannot be disarmed (nowayout), so the guard sends keepalives for as \
+                     long as the machine is up, even without a daemon"
                 );
             }
             // The software watchdog is a timer in the same kernel that it has to reset.
@@ -225,7 +226,10 @@ impl Watchdog {
             Some(Device::File(file)) => {
                 let text = format!("timeout_ms=0 fed_at={} {how:?}\n", now.0);
                 if let Err(e) = replace(file, &text) {
-                    tracing::error!("{} takes no order: {e}", self.dog.device);
+                    tracing::error!(
+                        "failed to write the reset request to {}: {e}",
+                        self.dog.device
+                    );
                 }
             }
             // A dump takes longer than the watchdog would wait.
@@ -282,7 +286,10 @@ impl Watchdog {
             }
         };
         if let Err(e) = fed {
-            tracing::error!("the watchdog {} takes no food: {e}", self.dog.device);
+            tracing::error!(
+                "failed to send keepalive to watchdog {}: {e}",
+                self.dog.device
+            );
             return;
         }
         self.fed_at = now;
@@ -290,7 +297,7 @@ impl Watchdog {
         if gap_ms * 2 > self.dog.timeout_ms {
             self.dog.near_misses += 1;
             tracing::warn!(
-                "the watchdog {} was fed after {gap_ms} ms; it waits {} ms",
+                "keepalive for watchdog {} was sent after {gap_ms} ms; its timeout is {} ms",
                 self.dog.device,
                 self.dog.timeout_ms
             );
@@ -305,7 +312,7 @@ impl Watchdog {
             Some(Device::File(file)) => replace(file, "closed\n"),
         };
         if let Err(e) = closed {
-            tracing::error!("the watchdog {} is not disarmed: {e}", self.dog.device);
+            tracing::error!("failed to disarm watchdog {}: {e}", self.dog.device);
         }
     }
 }
@@ -332,12 +339,15 @@ fn open(kind: Kind, wanted: &Wanted, dog: &mut Dog) -> Result<Device, String> {
     if can(OptionFlags::AlarmOnly) {
         let _ = device.magic_close();
         return Err(
-            "it raises an alarm and resets nothing; name another device in /etc/systole/systole.toml".into(),
+            "it only raises an alarm and does not reset the machine; set another device in \
+             /etc/systole/systole.toml"
+                .into(),
         );
     }
     if !can(OptionFlags::MagicClose) {
         tracing::warn!(
-            "{} is disarmed when its guard ends, however that ends: a guard that was killed protects nobody",
+            "watchdog {} is disarmed whenever the guard exits, so the node is unprotected if the \
+             guard is killed",
             wanted.device.display()
         );
     }
@@ -354,7 +364,7 @@ fn open(kind: Kind, wanted: &Wanted, dog: &mut Dog) -> Result<Device, String> {
         other => {
             // Opening the device armed it, and it would get no keepalives.
             let _ = device.magic_close();
-            Err(format!("its timeout is not known: {other:?}"))
+            Err(format!("failed to read its timeout: {other:?}"))
         }
     }
 }
@@ -435,7 +445,7 @@ impl Look {
             return false;
         }
         self.looked_at = Some(now);
-        let dog = feeder.lock().expect("no panic while held").watchdog();
+        let dog = feeder.lock().expect("lock is not poisoned").watchdog();
         let changed = dog != self.dog;
         self.dog = dog;
         changed
@@ -465,13 +475,14 @@ impl Look {
         let wanted_ms = span::ms_or_zero(Some(text));
         let warning = if wanted_ms > 0 && own_ms == 0 {
             Some(format!(
-                "stonith-watchdog-timeout is {text}, but {name} has no armed watchdog, so its death is never taken \
-                 for proven by that; name one in its /etc/systole/systole.toml: [watchdog] device = \"/dev/watchdog\""
+                "stonith-watchdog-timeout is {text}, but {name} has no armed watchdog, so \
+                 watchdog fencing does not apply to it; configure one in its \
+                 /etc/systole/systole.toml: [watchdog] device = \"/dev/watchdog\""
             ))
         } else if wanted_ms > 0 && wanted_ms < own_ms {
             Some(format!(
-                "stonith-watchdog-timeout is {text}, but the watchdog of {name} takes {own_ms} ms, and that is waited \
-                 for; set the option to at least twice that"
+                "stonith-watchdog-timeout is {text}, but the watchdog of {name} takes {own_ms} \
+                 ms, so the cluster waits that long instead; set the option to at least twice that"
             ))
         } else {
             None

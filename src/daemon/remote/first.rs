@@ -47,7 +47,9 @@ pub(super) fn look_after() -> Option<u8> {
         Ok(code) => Some(code),
         Err(e) => {
             crate::daemon::log::init();
-            tracing::warn!("nobody buries orphans in this container: {e}");
+            tracing::warn!(
+                "failed to run as the container's init; orphaned processes will not be reaped: {e}"
+            );
             None
         }
     }
@@ -60,7 +62,10 @@ async fn serve() -> std::io::Result<u8> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut hangup = signal(SignalKind::hangup())?;
     let mut words = std::env::args_os();
-    #[expect(clippy::disallowed_methods, reason = "this is us again, not an agent")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "re-executes this binary, not an agent"
+    )]
     let mut again = Command::new(std::env::current_exe()?);
     // The binary dispatches on `argv[0]`.
     again.arg0(words.next().unwrap_or_default()).args(words);
@@ -69,7 +74,8 @@ async fn serve() -> std::io::Result<u8> {
         again.env(LOG_FILE, LOG);
     }
     let child = again.spawn()?.id().cast_signed();
-    let child = Pid::from_raw(child).ok_or_else(|| std::io::Error::other("it has no number"))?;
+    let child = Pid::from_raw(child)
+        .ok_or_else(|| std::io::Error::other("the child process has no valid PID"))?;
     loop {
         let passed = tokio::select! {
             _ = ends.recv() => {

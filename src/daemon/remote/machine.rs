@@ -136,14 +136,14 @@ impl Machine {
                         up.moving = true;
                         Outcome::done(0)
                     }
-                    _ => error("there is no connection that could move"),
+                    _ => error("there is no connection to migrate"),
                 };
                 effects.push(Effect::End(run, outcome));
             }
             // The policy engine decides which changes need a restart.
             Verb::Reload | Verb::ReloadAgent => effects.push(Effect::End(run, Outcome::done(0))),
             other => {
-                let why = format!("a connection to a remote node knows no action `{other}`");
+                let why = format!("a remote connection does not support the action `{other}`");
                 let (status, rc) = (ExecStatus::NotSupported, OcfExit::UNIMPLEMENTED);
                 effects.push(Effect::End(run, Outcome::failed(status, rc, why)));
             }
@@ -170,7 +170,7 @@ impl Machine {
             begun: now,
             until: now.plus(task.timeout_ms),
             again: None,
-            why: "no answer".to_owned(),
+            why: "no response".to_owned(),
         });
     }
 
@@ -190,9 +190,9 @@ impl Machine {
             }
             State::Broken(why) if task.recurring => error(why),
             State::Taken { moving: true, .. } => Outcome::done(0),
-            State::Taken { by, .. } if task.recurring => {
-                error(&format!("the remote node obeys a newer connection ({by})"))
-            }
+            State::Taken { by, .. } if task.recurring => error(&format!(
+                "the remote node has accepted a newer connection ({by})"
+            )),
             _ => Outcome::done(OcfExit::NOT_RUNNING.0),
         };
         effects.push(Effect::End(task.run, outcome));
@@ -205,12 +205,12 @@ impl Machine {
                 effects.push(Effect::HangUp(it.attempt));
                 effects.push(Effect::End(
                     it.run,
-                    error("the connection was stopped meanwhile"),
+                    error("the connection was stopped during the operation"),
                 ));
             }
             State::Up(up) => {
                 for poke in up.pokes {
-                    let outcome = error("the connection was stopped meanwhile");
+                    let outcome = error("the connection was stopped during the operation");
                     effects.push(Effect::End(poke.run, outcome));
                 }
                 effects.push(Effect::HangUp(up.attempt));
@@ -264,7 +264,7 @@ impl Machine {
     fn replaced(&mut self, now: Now, attempt: Attempt, by: Stamp, effects: &mut Vec<Effect>) {
         match std::mem::take(&mut self.state) {
             State::Trying(it) if it.attempt == attempt => {
-                let why = format!("the remote node obeys a newer connection ({by})");
+                let why = format!("the remote node has accepted a newer connection ({by})");
                 effects.push(Effect::HangUp(attempt));
                 effects.push(Effect::End(it.run, took(error(&why), it.begun, now)));
             }
@@ -347,7 +347,7 @@ impl Machine {
                 up.pokes = open;
                 let late: Vec<Poke> = late;
                 for poke in late {
-                    let why = "the remote node does not answer in time";
+                    let why = "the remote node did not respond in time";
                     let outcome = Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, why);
                     effects.push(Effect::End(poke.run, took(outcome, poke.begun, now)));
                 }

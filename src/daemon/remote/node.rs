@@ -81,7 +81,7 @@ pub fn join(join: &Join) -> ExitCode {
             boot::start(UNIT)?;
         }
         let next = match runs {
-            true => "it runs; on the cluster",
+            true => "it is running; on the cluster",
             false => "start it with `systole remote`, and on the cluster",
         };
         Ok(format!(
@@ -152,7 +152,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     let paths = Paths::of(options.dir.as_deref());
     let config = identity(options, &paths).await?;
     let name = config.name.clone();
-    let program = std::env::current_exe().context("failed to find this program")?;
+    let program = std::env::current_exe().context("failed to find the path of this binary")?;
     start::prepare(&paths, &program)?;
     let keys = RemoteKeys::load(&paths, &config)?;
     let kept = Kept(paths.data.join("connection"));
@@ -183,7 +183,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     tokio::spawn(anew::when_asked(executor.clone(), None));
     // Without systemd there is nothing to notify.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
-    tracing::info!("remote node {name} is up, and waits for the cluster at {address}");
+    tracing::info!("remote node {name} is up and waiting for the cluster on {address}");
 
     let (events, inbox) = mpsc::unbounded_channel();
     let shell = Shell {
@@ -213,7 +213,7 @@ async fn listen(
             Err(e) => last = Some(e),
         }
     }
-    Err(last.context("no address to listen at")?.into())
+    Err(last.context("no address to listen on")?.into())
 }
 
 async fn wait_for_end(stopper: Stopper, events: mpsc::UnboundedSender<Input>) {
@@ -221,7 +221,9 @@ async fn wait_for_end(stopper: Stopper, events: mpsc::UnboundedSender<Input>) {
         signal(SignalKind::terminate()),
         signal(SignalKind::interrupt()),
     ) else {
-        return tracing::error!("signals can't be waited for: stop it with `systole stop`");
+        return tracing::error!(
+            "failed to install signal handlers: stop this node with `systole stop`"
+        );
     };
     tokio::select! {
         _ = terminate.recv() => {}
@@ -290,7 +292,7 @@ impl Shell {
                 },
                 Some((host, line)) = incoming.recv() => {
                     last += 1;
-                    tracing::info!("node {host} of the cluster connects");
+                    tracing::info!("cluster node {host} connected");
                     self.opened(LineId(last), line, events.clone());
                     continue;
                 }
@@ -322,7 +324,7 @@ impl Shell {
     }
 
     async fn refuse(&self, run: executor::RunId) {
-        let why = "a remote node runs neither fence devices nor connections";
+        let why = "a remote node cannot run fence devices or remote connections";
         let (status, rc) = (
             crate::terms::ExecStatus::NotSupported,
             crate::terms::OcfExit::UNIMPLEMENTED,
@@ -366,19 +368,23 @@ impl Shell {
             }
             Effect::Trust(pems) => {
                 if let Err(e) = self.keys.trust(&pems) {
-                    tracing::warn!("goes on believing the former authorities: {e}");
+                    tracing::warn!(
+                        "failed to update the trusted CAs; keeping the previous set: {e}"
+                    );
                 }
             }
             Effect::Renew(line) => match self.keys.draw() {
                 Ok(request) => self.say(line, FromRemote::Sign(request)),
-                Err(e) => tracing::warn!("no new certificate: {e}"),
+                Err(e) => tracing::warn!("failed to generate a key for a new certificate: {e}"),
             },
             Effect::Certificate(line, pem) => match self.keys.replace(&pem) {
                 Ok(()) => {
                     tracing::info!("this remote node has a new certificate");
                     self.show(line);
                 }
-                Err(e) => tracing::warn!("goes on with the former certificate: {e}"),
+                Err(e) => tracing::warn!(
+                    "failed to install the new certificate; keeping the previous one: {e}"
+                ),
             },
             Effect::Answered(number, answer) => self.proxy.answered(number, *answer),
             Effect::Line(_) | Effect::End => {}
@@ -390,7 +396,7 @@ impl Shell {
     fn show(&mut self, line: LineId) {
         match self.keys.shows() {
             Ok(shown) => self.say(line, FromRemote::Shows(shown)),
-            Err(e) => tracing::warn!("its own certificate: {e}"),
+            Err(e) => tracing::warn!("failed to read this remote node's certificate: {e}"),
         }
     }
 
@@ -401,7 +407,7 @@ impl Shell {
             return;
         };
         if out.try_send(word).is_err() {
-            tracing::warn!("the cluster's node does not take what it is told: hanging up");
+            tracing::warn!("the cluster node is not reading messages: closing the connection");
             self.lines.remove(&line);
         }
     }
@@ -423,8 +429,8 @@ impl Shell {
 fn unconnected() -> AdminAnswer {
     AdminAnswer::failed(
         CrmExit::DISCONNECTED,
-        "no node of the cluster is connected to this remote node, so nothing can be asked here; see `crm status` on a \
-         member of the cluster",
+        "no cluster node is connected to this remote node, so the request cannot be served; see \
+         `crm status` on a member of the cluster",
     )
 }
 
@@ -452,7 +458,7 @@ const AGAIN: Duration = Duration::from_secs(2);
 
 impl Proxy {
     fn questions(&self) -> std::sync::MutexGuard<'_, Questions> {
-        self.questions.lock().expect("no panic while held")
+        self.questions.lock().expect("lock is not poisoned")
     }
 
     fn line(&self, line: Option<mpsc::UnboundedSender<Input>>) {
@@ -500,9 +506,9 @@ impl Proxy {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => AdminAnswer::failed(
                 CrmExit::INDETERMINATE,
-                "the connection to the cluster was lost before there was an answer",
+                "the connection to the cluster was lost before a response arrived",
             ),
-            Err(_) => AdminAnswer::failed(CrmExit::TIMEOUT, "the cluster does not answer"),
+            Err(_) => AdminAnswer::failed(CrmExit::TIMEOUT, "the cluster did not respond in time"),
         }
     }
 }
@@ -528,7 +534,8 @@ impl AdminService for Proxy {
             AdminRequest::Shutdown if caller.admin => AdminAnswer::failed(
                 CrmExit::INSUFFICIENT_PRIV,
                 format!(
-                    "permission denied for user `{}`: with `enable-acl` the group `{}` alone does not count; run it as root",
+                    "permission denied for user `{}`: with `enable-acl`, membership in the group \
+                     `{}` is not sufficient; run it as root",
                     caller.user, self.admin_group
                 ),
             ),

@@ -49,8 +49,9 @@ async fn answer(
     mut request: AdminRequest,
 ) -> AdminAnswer {
     if is_for_members(&request) {
-        let why =
-            format!("{node} is a remote node: this can only be asked on a member of the cluster");
+        let why = format!(
+            "{node} is a remote node: this command can only be run on a member of the cluster"
+        );
         return AdminAnswer::failed(CrmExit::UNSATISFIED, why);
     }
     let grant = match service.grant(&caller, admin_group, &request) {
@@ -161,7 +162,7 @@ impl Router {
             self.coordinator.tell(done);
         }
         for (key, why) in reports::not_done(told) {
-            tracing::info!("not carried out on {node}: {why}");
+            tracing::info!("action was not executed on {node}: {why}");
             self.teller
                 .not_done(key.clone(), format!("{why} on {node}"));
         }

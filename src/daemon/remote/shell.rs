@@ -198,7 +198,9 @@ impl Shell {
                 {
                     match self.settings.containers.authkey() {
                         Ok(text) => drop(self.say(&node, ToRemote::Authkey(text)).await),
-                        Err(why) => tracing::warn!("{node} gets no authkey for containers: {why}"),
+                        Err(why) => tracing::warn!(
+                            "failed to create the container authkey for {node}: {why}"
+                        ),
                     }
                 }
                 let sent = self.say(&node, ToRemote::Execute(command)).await;
@@ -224,7 +226,7 @@ impl Shell {
                     let Some(attempt) = self.links.get(&rsc).and_then(|it| it.machine.up()) else {
                         continue;
                     };
-                    let why = "this node lost touch with the cluster";
+                    let why = "this node lost contact with the cluster";
                     self.step(&rsc, Event::Lost(attempt, why.into())).await;
                 }
             }
@@ -263,7 +265,9 @@ impl Shell {
                 // the next one.
                 let _ = line.try_send(ToRemote::Certificate(pem));
             }
-            Err(why) => tracing::warn!("no new certificate for remote node {node}: {why}"),
+            Err(why) => {
+                tracing::warn!("failed to sign a new certificate for remote node {node}: {why}")
+            }
         }
     }
 
@@ -296,7 +300,7 @@ impl Shell {
             return true;
         }
         // Queue the event: the state machine must not be stepped re-entrantly.
-        let why = "it does not take what it is told".to_owned();
+        let why = "the remote node is not reading messages".to_owned();
         let _ = self.inputs.send(Input::Broken(rsc, attempt, why));
         false
     }
@@ -366,7 +370,7 @@ impl Shell {
             }
             FromRemote::Leaving => {
                 line.leaves = true;
-                tracing::info!("remote node {node} asks for leave");
+                tracing::info!("remote node {node} requested a graceful shutdown");
                 self.wish_to_leave(node);
             }
         }
@@ -533,7 +537,7 @@ impl Shell {
             // Best effort, for status and alerts. A member that has taken over has already written
             // newer state.
             if let Err(e) = raft.propose(command).await {
-                tracing::debug!("the end of the connection to {node} is not written: {e}");
+                tracing::debug!("failed to record the end of the connection to {node}: {e}");
             }
         });
     }

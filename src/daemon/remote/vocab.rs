@@ -25,7 +25,10 @@ impl Target {
         let port = match order.param("port") {
             None => crate::rpc::REMOTE_PORT,
             Some(text) => text.parse().map_err(|_| {
-                format!("`{text}` is no port; parameter `port` of {}", order.op.rsc)
+                format!(
+                    "`{text}` is not a valid port; parameter `port` of {}",
+                    order.op.rsc
+                )
             })?,
         };
         Ok(Self {

@@ -53,8 +53,8 @@ impl Writer {
         let commands = entering(&state.cib, &self.node, &self.host, self.stamp, life)?;
         match self.write(Command::transaction(commands)).await {
             Written::Yes => {}
-            Written::Refused => return Err("the CIB does not take that it is connected".into()),
-            Written::No => return Err("this node lost touch with the cluster meanwhile".into()),
+            Written::Refused => return Err("the CIB rejected the connection record".into()),
+            Written::No => return Err("this node lost contact with the cluster".into()),
         }
         let term = Term(self.newest.load(Ordering::Acquire));
         for (op, key) in under_way(&self.raft.local().cib, &self.node) {
@@ -84,7 +84,7 @@ impl Writer {
                 if let Written::Refused = written {
                     match stamp_in(&self.raft.local().cib, &self.node) {
                         Some(stamp) if stamp == self.stamp => {}
-                        Some(by) => return format!("the cluster knows a newer connection ({by})"),
+                        Some(by) => return format!("the CIB records a newer connection ({by})"),
                         None => return "the remote node was fenced".into(),
                     }
                     for (key, why) in batch.unread() {
@@ -95,12 +95,12 @@ impl Writer {
                     self.say(ToRemote::Pending(ticket, written)).await;
                 }
                 if let Written::No = written {
-                    return "this node lost touch with the cluster meanwhile".into();
+                    return "this node lost contact with the cluster".into();
                 }
             }
             self.say(ToRemote::Taken(number)).await;
         }
-        "it was ended".into()
+        "the connection was closed".into()
     }
 
     async fn say(&self, word: ToRemote) {
@@ -191,7 +191,7 @@ fn entering(
     life: u64,
 ) -> Result<Vec<Command>, String> {
     if let Some(by) = stamp_in(cib, node).filter(|by| *by > stamp) {
-        return Err(format!("a newer connection ({by}) is known to the cluster"));
+        return Err(format!("the CIB records a newer connection ({by})"));
     }
     let known = state_of(cib, node);
     let life = life.to_string();

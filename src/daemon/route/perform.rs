@@ -35,7 +35,7 @@ impl Router {
                     let addresses = short.map(|(id, _)| id.clone()).collect();
                     self.executor.local().set_short_leases(addresses, file);
                 }
-                self.feeder.lock().expect("no panic while held").plan(plan);
+                self.feeder.lock().expect("lock is not poisoned").plan(plan);
                 self.reports.set_rules(rules);
             }
             Effect::LossTimeout(ms) => self
@@ -111,7 +111,7 @@ impl Router {
                 self.raft.peer_fenced(number, result, human);
             }
             Effect::Overlay(cib) => {
-                *self.shared.overlay.lock().expect("no panic while held") = cib;
+                *self.shared.overlay.lock().expect("lock is not poisoned") = cib;
             }
             Effect::Configured(cib) => self.alerts.configured(cib),
             Effect::Shown(cib) => self.show(cib).await,
@@ -127,12 +127,12 @@ impl Router {
         let fed = self
             .feeder
             .lock()
-            .expect("no panic while held")
+            .expect("lock is not poisoned")
             .lease(lease);
         if let Err(e) = fed
             && now.since(self.new_guard_at) > NEW_GUARD_MS
         {
-            tracing::warn!("this node's guard has ended, so there will be a new one: {e}");
+            tracing::warn!("lost the connection to this node's guard; starting a new guard: {e}");
             self.new_guard_at = now;
             (self.new_guard)();
         }
@@ -152,7 +152,10 @@ impl Router {
             while leads() && !asks.is_closed() {
                 match raft.barrier().await {
                     Ok(_) => return drop(asks.send(Ask::CaughtUp(term))),
-                    Err(e) => tracing::warn!("leads, but cannot read its own log: {e}"),
+                    Err(e) => tracing::warn!(
+                        "this node is the leader, but failed to catch up with its log; retrying: \
+                         {e}"
+                    ),
                 }
                 tokio::time::sleep(AGAIN).await;
             }

@@ -66,7 +66,9 @@ impl Service {
             }
             AdminCall::Secrets(ask) if guests::is_reserved(&ask) => Err((
                 CrmExit::INSUFFICIENT_PRIV,
-                "this is what members know of guests: `systole token --web` changes it".to_owned(),
+                "these secrets are reserved for web authentication: change them with `systole \
+                 token --web`"
+                    .to_owned(),
             )),
             AdminCall::Guests(ask) => json::<GuestAsk>(&self.guests(caller, grant, ask).await?),
             AdminCall::Secrets(ask) => {
@@ -110,7 +112,10 @@ impl Service {
 }
 
 fn ending() -> Failure {
-    (CrmExit::DISCONNECTED, "the daemon is ending".to_owned())
+    (
+        CrmExit::DISCONNECTED,
+        "the daemon is shutting down".to_owned(),
+    )
 }
 
 fn json<Q: Question<AdminRequest>>(answer: &Q::Answer) -> Result<AdminAnswer, Failure> {

@@ -39,9 +39,9 @@ impl Service {
             let running = running.map(|m| (m.id, m.name.clone())).collect();
             if let Some(other) = admitted(&state.cib, &running, command, state.measure())? {
                 tracing::info!(
-                    "a configuration from {} speaks of other machines: the nodes of this cluster were kept",
+                    "a configuration from {} lists different nodes; keeping this cluster's nodes",
                     match command.origin.client.as_str() {
-                        "" => "a tool",
+                        "" => "a client",
                         client => client,
                     }
                 );
@@ -180,9 +180,10 @@ fn admitted(
     Err((
         CrmExit::CONFIG,
         format!(
-            "`{name}` is a member of this cluster, and would be left out of all that it decides: {why}. Nothing was changed. \
-             Leave the cluster's own <node> elements as they are (`cibadmin --query --scope nodes`); to take `{name}` out, stop \
-             its daemon (`systole stop` there), then `crm cluster remove {name}`"
+            "`{name}` is a member of this cluster, and this change would exclude it from \
+             scheduling: {why}. Nothing was changed. Keep the cluster's own <node> elements \
+             unchanged (`cibadmin --query --scope nodes`); to remove `{name}`, stop its daemon \
+             (`systole stop` on that node), then run `crm cluster remove {name}`"
         ),
     ))
 }

@@ -86,7 +86,8 @@ impl Service {
             GuestAsk::Site => Err((
                 CrmExit::INSUFFICIENT_PRIV,
                 format!(
-                    "permission denied: the page's key is for root and `hacluster`, not for `{}`",
+                    "permission denied: the web server's key is available only to root and \
+                     `hacluster`, not to `{}`",
                     caller.user
                 ),
             )),
@@ -101,8 +102,9 @@ impl Service {
             return Err((
                 CrmExit::CONFIG,
                 format!(
-                    "the page of this machine is for the machine itself. To reach it from others, write into {}:\n\n[web]\nfrom = \
-                     [\"192.0.2.0/24\"]\n\nwith the network that is to reach it, and run: systemctl restart systole-web",
+                    "the web UI on this machine accepts only local connections. To allow others, \
+                     add to {}:\n\n[web]\nfrom = [\"192.0.2.0/24\"]\n\nwith the network that \
+                     needs access, and run: systemctl restart systole-web",
                     file.display()
                 ),
             ));
@@ -129,26 +131,28 @@ impl Service {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         if name.is_empty() || name.len() > 64 || !name.chars().all(is_plain) {
             let why = format!(
-                "{name:?} can't be the name of a token: it has 1 to 64 letters, digits, dots, `_` or `-`"
+                "{name:?} is not a valid token name: use 1 to 64 letters, digits, dots, `_` or `-`"
             );
             return Err((CrmExit::USAGE, why));
         }
         if !(1..=LONGEST_S).contains(&valid_s) {
-            let why =
-                "a token is good for a second at least, and for ten years at most: --valid 90d";
+            let why = "a token must be valid for at least one second and at most ten years, for example \
+                 --valid 90d";
             return Err((CrmExit::USAGE, why.to_owned()));
         }
         let sealer = Sealer::new(&self.site_key().await?);
         let tokens = self.reading(|book| book.tokens(wall_s())).await?;
         if tokens.iter().any(|it| it.name == name) {
             let why = format!(
-                "there is a token `{name}` already: choose another name, or end that one with `systole token --web --revoke {name}`"
+                "token `{name}` already exists: choose another name, or revoke it with `systole \
+                 token --web --revoke {name}`"
             );
             return Err((CrmExit::EXISTS, why));
         }
         if tokens.len() >= TOKENS {
             let why = format!(
-                "there are {TOKENS} tokens, and no more are kept: `systole token --web --list` shows them, `--revoke NAME` ends one"
+                "the limit of {TOKENS} tokens is reached: `systole token --web --list` shows \
+                 them, `--revoke NAME` revokes one"
             );
             return Err((CrmExit::ERROR, why));
         }
@@ -206,10 +210,10 @@ impl Service {
                 late.push(self.name_of(id).to_string());
             }
         }
-        let mut said = format!("the token `{name}` is good no more");
+        let mut said = format!("revoked token `{name}`");
         if !late.is_empty() {
             said.push_str(&format!(
-                "; not reached: {}, where it is until the cluster has told it",
+                "; not reached: {}, where it stays valid until the revocation arrives",
                 late.join(", ")
             ));
         }
@@ -221,7 +225,9 @@ impl Service {
         let denied = |why: &str| (CrmExit::INSUFFICIENT_PRIV, why.to_owned());
         let digest = Notes::digest(code);
         let digest = digest.ok_or_else(|| {
-            denied("a code has four times four letters or digits, like K7QP-2M9X-4DTW-8HRC")
+            denied(
+                "a login code has four groups of four letters or digits, like K7QP-2M9X-4DTW-8HRC",
+            )
         })?;
         let mut taken = self.guests.notes.take(&digest, Mono::now());
         if taken == Taken::Unknown {
@@ -247,19 +253,20 @@ impl Service {
             Taken::By(caller) => caller,
             Taken::Used => {
                 return Err(denied(
-                    "this code was used already: `systole token --web` makes another one",
+                    "this code was used already: create a new one with `systole token --web`",
                 ));
             }
             Taken::Unknown => {
                 return Err(denied(
-                    "no note has this code: it is mistyped, or its five minutes are over; `systole token --web` makes another one",
+                    "unknown login code: it is mistyped, or it expired after five minutes; create \
+                     a new one with `systole token --web`",
                 ));
             }
         };
         let ticket = Ticket::session(&caller, wall_ms());
         let sealed = Sealer::new(&self.site_key().await?).seal(&ticket);
         let sealed = sealed.map_err(|why| (CrmExit::ERROR, why))?;
-        tracing::info!("{} has logged in to the page", caller.user);
+        tracing::info!("user {} logged in to the web UI", caller.user);
         Ok(GuestTold::Guest(self.guest(&ticket, Some(sealed))))
     }
 
@@ -383,7 +390,7 @@ impl Service {
         };
         if !keeps(self.me) {
             let why = format!(
-                "{} is a witness, and keeps no keys: ask a machine that runs services",
+                "{} is a witness and stores no keys: use a node that runs resources",
                 self.name
             );
             return Err((CrmExit::UNIMPLEMENTED, why));
@@ -403,10 +410,11 @@ impl Service {
         // Another node may have created a CA concurrently. Sync first, so that no client sees a CA
         // that is about to be replaced.
         secrets::look(&self.peers, &others, &self.guests.secrets, names).await;
-        tracing::info!("the page has an authority of its own now");
+        tracing::info!("created the CA for the web UI");
         let kept = self.reading(Book::authority).await?;
         kept.ok_or_else(|| {
-            let why = "the page's authority was made, and can't be read again: see the files `@web` among the node's secrets";
+            let why = "the web CA was created but cannot be read back: check the `@web` files among the \
+                 node's secrets";
             (CrmExit::CANNOT_CREATE, why.to_owned())
         })
     }
@@ -438,7 +446,7 @@ impl Service {
             let text = site.key.0.clone() + &site.chain;
             if let Err(e) = files::replace(&file, text.as_bytes()) {
                 tracing::warn!(
-                    "{} can't be written, so browsers will ask again: {e}",
+                    "failed to write {}, so browsers will warn about the certificate again: {e}",
                     file.display()
                 );
             }

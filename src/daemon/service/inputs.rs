@@ -57,7 +57,9 @@ impl Service {
 fn readable(why: String) -> String {
     let unknown = Unread::Unknown(INPUTS.to_owned()).to_string();
     match why.contains(&unknown) {
-        true => "not asked: its release can't tell; look there, or upgrade it".to_owned(),
+        true => "not queried: its release does not support this; run the command on that node, or \
+             upgrade it"
+            .to_owned(),
         false => why,
     }
 }
@@ -94,7 +96,8 @@ fn list(data: &Path, last: u64) -> Result<InputsTold, String> {
 
 fn piece(data: &Path, name: &str, offset: u64) -> Result<InputsTold, String> {
     // Only valid input names map to files.
-    let name = saved::Name::parse(name).ok_or_else(|| format!("{name:?} is no transition"))?;
+    let name = saved::Name::parse(name)
+        .ok_or_else(|| format!("{name:?} is not the name of a scheduler input"))?;
     let failed = |e: std::io::Error| format!("{name}: {e}");
     let file = File::open(saved::file(data, name)).map_err(failed)?;
     let of = file.metadata().map_err(failed)?.len();
@@ -146,7 +149,7 @@ mod tests {
     #[test]
     fn reports_node_with_earlier_release_as_not_queried() {
         let refused = "it refused: nothing is called `inputs`".to_owned();
-        assert!(readable(refused).starts_with("not asked"));
+        assert!(readable(refused).starts_with("not queried"));
         assert_eq!(readable("no answer".into()), "no answer");
     }
 }

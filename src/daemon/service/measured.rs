@@ -19,18 +19,18 @@ impl Service {
         let (state, now) = (self.raft.local(), Mono::now());
         let cib = self.view();
         let alone = if self.is_alone() { " alone" } else { "" };
-        let heard = self.shared.heard.lock().expect("no panic while held");
+        let heard = self.shared.heard.lock().expect("lock is not poisoned");
         let heard = heard.iter().filter_map(|(id, at)| {
             let member = state.members.get(id)?;
             Some((member.name.clone(), now.since(*at)))
         });
         let lease = Family::gauge(
             "systole_lease_seconds",
-            "How long a lease of this node lasts without being renewed.",
+            "Duration of this node's lease without renewal.",
         );
         let mut queues = Family::gauge(
             "systole_queue_length",
-            "Events that wait in a queue of this daemon.",
+            "Number of events waiting in a queue of this daemon.",
         );
         for (queue, waiting) in [
             ("attributes", self.attributes.waiting()),
@@ -47,7 +47,11 @@ impl Service {
         families.push(lease.with(&[], lease_ms as f64 / 1000.0));
         families.push(queues);
         families.extend(self.disks.families());
-        let guard = self.feeder.lock().expect("no panic while held").guard_pid();
+        let guard = self
+            .feeder
+            .lock()
+            .expect("lock is not poisoned")
+            .guard_pid();
         families.extend(Usage::families([
             ("daemon", Usage::own()),
             ("guard", guard.and_then(|pid| Usage::of(&pid.to_string()))),

@@ -39,11 +39,14 @@ impl Service {
         let unsure = asked.is_err();
         match asked {
             Ok(()) => {}
-            Err(why) if force => tracing::warn!("addresses of {name} are set all the same: {why}"),
+            Err(why) if force => tracing::warn!(
+                "setting the addresses of {name} despite a failed check (--force): {why}"
+            ),
             Err(why) => {
                 let message = format!(
-                    "`{name}` can't have these addresses: {why}; nothing was changed. Give the machine the addresses first, \
-                     or, if it is down and will have them, use --force and write them into its node.toml"
+                    "cannot assign these addresses to `{name}`: {why}; nothing was changed. \
+                     Configure the addresses on the machine first, or, if it is down and will \
+                     have them, use --force and add them to its node.toml"
                 );
                 return Err((CrmExit::UNSATISFIED, message));
             }
@@ -56,9 +59,10 @@ impl Service {
         let at = listed(&wanted);
         Ok(match unsure {
             true => format!(
-                "{name} is looked for at {at}: write these addresses into its node.toml before its daemon is started"
+                "{name} is now expected at {at}: add these addresses to its node.toml before \
+                 starting its daemon"
             ),
-            false => format!("{name} listens at {at}"),
+            false => format!("{name} listens on {at}"),
         })
     }
 
@@ -90,7 +94,10 @@ impl Service {
             let name = state.members.get(&id).map(|it| it.name.to_string());
             lines.push(done.unwrap_or_else(|why| {
                 failed = true;
-                format!("{}: no new certificate: {why}", name.unwrap_or_default())
+                format!(
+                    "{}: failed to renew the certificate: {why}",
+                    name.unwrap_or_default()
+                )
             }));
         }
         match failed {

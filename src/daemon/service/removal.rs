@@ -23,8 +23,8 @@ impl Service {
             && !self.raft.voters().iter().any(|set| set.contains(&id))
             && is_released(&self.raft.local(), id);
         if !superseded && self.raft.responds(id).await {
-            let hint =
-                "stop its daemon first (`systole stop` there), so that what it runs is moved away";
+            let hint = "stop its daemon first (`systole stop` on that node), so that its resources are \
+                 moved away";
             return Err((CrmExit::UNSAFE, format!("`{node}` is up: {hint}")));
         }
         let mut state = self.raft.watch();

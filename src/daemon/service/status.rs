@@ -11,8 +11,9 @@ impl Service {
     fn two_node(&self) -> Option<serde_json::Value> {
         let state = self.raft.local();
         let votes: Vec<_> = state.members.values().filter(|m| m.role.votes()).collect();
-        let hint = "of two voters without a witness, the loss of either stops the cluster: add a third machine that only \
-                    votes (`systole token --role witness`), or configure fencing and type `crm cluster two-node on`";
+        let hint = "with two voters and no witness, the loss of either stops the cluster: add a third \
+             machine that only votes (`systole token --role witness`), or configure fencing and \
+             run `crm cluster two-node on`";
         match self.raft.two_node() {
             Some(now) => {
                 let text = now.text(self.name_of(now.peer).as_str());
@@ -31,16 +32,16 @@ impl Service {
         let behind = picture.behind.iter().map(|(id, level)| {
             let name = self.name_of(*id);
             match level {
-                Some(level) => format!("{name} speaks {level}"),
-                None => format!("{name} has not been heard"),
+                Some(level) => format!("{name} supports level {level}"),
+                None => format!("{name} has not reported its level"),
             }
         });
         let behind: Vec<String> = behind.collect();
         let waits = match (picture.now < picture.ours, picture.limit, &behind[..]) {
             (false, ..) => None,
-            (true, Some(limit), _) => Some(format!(
-                "the cluster option level-limit={limit} keeps it there"
-            )),
+            (true, Some(limit), _) => {
+                Some(format!("limited by the cluster option level-limit={limit}"))
+            }
             // The level is about to be raised.
             (true, None, []) => None,
             (true, None, behind) => Some(format!("upgrade all members: {}", behind.join(", "))),
@@ -87,7 +88,7 @@ impl Service {
             "leaving": self.stopper.waits_for(),
             "disk_busy_ms": self.raft.disk_busy_ms(),
             "disk_free_mib": crate::daemon::checkup::free_mib(self.executor.place()),
-            "watchdog": *self.shared.watchdog.lock().expect("no panic while held"),
+            "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),
             "two_node": self.two_node(),
             "level": self.level(),
             "voters": self.raft.voters().into_iter().flatten().collect::<BTreeSet<_>>(),

@@ -47,7 +47,9 @@ pub fn stop(stop: &Stop) -> ExitCode {
         let Some(daemon) = Daemon::on(&socket) else {
             // Send the request anyway, to get a precise error.
             let asked = rpc::call_blocking(&socket, &AdminRequest::Shutdown, WORD);
-            return asked.map(|_| "this node has left".into()).map_err(failure);
+            return asked
+                .map(|_| "cluster services stopped on this node".into())
+                .map_err(failure);
         };
         let mut said = String::new();
         let mut taken = false;
@@ -68,14 +70,14 @@ pub fn stop(stop: &Stop) -> ExitCode {
             }
             let text = match taken {
                 true => waits_for(&socket),
-                false => "the daemon does not answer".to_owned(),
+                false => "the daemon is not responding".to_owned(),
             };
             if text != said {
                 say(waited_ms / 1000, &text);
                 said = text;
             }
         }
-        Ok("this node has left".into())
+        Ok("cluster services stopped on this node".into())
     })
 }
 
@@ -114,15 +116,16 @@ impl<'a> Daemon<'a> {
         let pid = self.pid;
         let killed = match &self.end {
             Some(end) => pidfd_send_signal(end, Signal::KILL).map_err(|e| e.to_string()),
-            None => Err("its process can't be seen from here".to_owned()),
+            None => Err("its process is not visible in this PID namespace".to_owned()),
         };
         let text = match killed {
             Ok(()) => format!(
-                "the daemon (process {pid}) had not ended after {within}, and was killed; what it left running its guard stops \
-                 when its lease has run out"
+                "the daemon (process {pid}) did not exit within {within}, and was killed; its \
+                 guard stops the remaining resources when the lease expires"
             ),
             Err(e) => format!(
-                "the daemon (process {pid}) has not ended after {within}, and can't be killed: {e}"
+                "the daemon (process {pid}) did not exit within {within} and could not be killed: \
+                 {e}"
             ),
         };
         Err((CrmExit::TIMEOUT, text))
@@ -133,10 +136,10 @@ fn waits_for(socket: &Path) -> String {
     match rpc::call_blocking(socket, &AdminRequest::Status, WORD) {
         Ok(AdminAnswer::Status(status)) => {
             let text = status.more["leaving"].as_str();
-            text.unwrap_or("the daemon is about to end").to_owned()
+            text.unwrap_or("the daemon is about to exit").to_owned()
         }
-        Ok(_) => "the daemon is about to end".to_owned(),
-        Err(_) => "the daemon does not answer".to_owned(),
+        Ok(_) => "the daemon is about to exit".to_owned(),
+        Err(_) => "the daemon is not responding".to_owned(),
     }
 }
 
