@@ -18,15 +18,14 @@ static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[command(
     name = "systole",
     version,
-    after_help = "Examples:\n  \
-        systole demo                                          see a failover on this machine\n  \
-        systole init --name host1 --address 192.0.2.11:5405   found a cluster\n  \
-        systole token                                         let a node in\n  \
-        systole join --name host2 --address 192.0.2.12:5405 TOKEN\n  \
-        systole daemon                                        run this node\n  \
-        systole crm status                                    what runs where\n\n\
-        Exit codes are those of Pacemaker's tools: 0 done, 64 wrong usage, 78 wrong configuration,\n\
-        105 no such object, 106 no quorum."
+    after_help = "Examples:\n  systole demo                                          see a failover on \
+         this machine\n  systole init --name host1 --address 192.0.2.11:5405   create a \
+         cluster\n  systole token                                         create a join token\n  \
+         systole join --name host2 --address 192.0.2.12:5405 TOKEN\n  systole \
+         daemon                                        run this node\n  systole crm \
+         status                                    show the cluster status\n\nExit codes are \
+         those of Pacemaker's tools: 0 success, 64 usage error, 78 configuration error,\n105 no \
+         such object, 106 no quorum."
 )]
 struct Systole {
     #[command(subcommand)]
@@ -37,8 +36,8 @@ struct Systole {
 enum Command {
     /// Run the cluster daemon on this node
     #[command(
-        after_help = "Examples:\n  systole daemon\n  systole daemon --profile fast\n\n\
-        SIGTERM leaves in good order: what runs here is moved away first."
+        after_help = "Examples:\n  systole daemon\n  systole daemon --profile fast\n\nSIGTERM starts a \
+             graceful shutdown: this node's resources are moved away first."
     )]
     Daemon(Daemon),
     /// Create a cluster with this machine as its first node
@@ -48,10 +47,10 @@ enum Command {
     Init(daemon::Init),
     /// Print a one-time join token for a new node (run it on a cluster node)
     #[command(
-        after_help = "Examples:\n  systole token\n  systole token --role witness --valid 1h\n  \
-        systole token --web                              a link that lets your browser in\n  \
-        systole token --web --name grafana --scope read   a token for a program\n  \
-        systole token --web --revoke grafana"
+        after_help = "Examples:\n  systole token\n  systole token --role witness --valid 1h\n  systole \
+             token --web                               create a web UI login link\n  systole \
+             token --web --name grafana --scope read   create an API token\n  systole token --web \
+             --revoke grafana"
     )]
     Token(daemon::Token),
     /// Join this machine to a cluster, using a token from one of its nodes
@@ -62,15 +61,15 @@ enum Command {
     /// Run resources for a cluster on a machine that is not a member (a remote node)
     #[command(
         args_conflicts_with_subcommands = true,
-        after_help = "Examples:\n  \
-        systole token --remote web1          on a member of the cluster\n  \
-        systole remote join -                on the machine that becomes web1; asks for the token\n  \
-        systole remote                       run it; the cluster connects to port 3121\n  \
-        systole unit --remote                a unit by which systemd does\n  \
-        crm configure primitive web1 ocf:pacemaker:remote params server=192.0.2.21 op monitor interval=30s\n\n\
-        SIGTERM asks the cluster for leave: what runs here is moved away first. Without a connection to the cluster what\n\
-        runs here goes on. Also called as pacemaker-remoted; containers of bundles do so, and get their certificate from the\n\
-        cluster."
+        after_help = "Examples:\n  systole token --remote web1          on a member of the cluster\n  \
+             systole remote join -                on the machine that becomes web1; asks for the \
+             token\n  systole remote                       run it; the cluster connects to port \
+             3121\n  systole unit --remote                print a systemd unit that runs it\n  \
+             crm configure primitive web1 ocf:pacemaker:remote params server=192.0.2.21 op \
+             monitor interval=30s\n\nSIGTERM requests a graceful shutdown: this node's resources \
+             are moved away first. Without a connection to the cluster,\nresources keep running. \
+             Can also be invoked as pacemaker-remoted; bundle containers do so, and get their \
+             certificate\nfrom the cluster."
     )]
     Remote(Remote),
     /// Stop the daemon on this node, after moving its resources away
@@ -90,24 +89,26 @@ enum Command {
     Agent(Rest),
     /// Initialize a shared disk for SBD fencing, and send messages through it
     #[command(
-        after_help = "Examples:\n  systole sbd -d /dev/disk/by-id/DISK create        OVERWRITES the first megabyte\n  \
-        systole sbd -d /dev/disk/by-id/DISK list\n  systole sbd -d /dev/disk/by-id/DISK message host2 test\n\n\
-        The format and the words are those of Debian's sbd, which does the same. A node obeys its slot when its systole.toml has\n\
-        [watchdog] device = \"/dev/watchdog\" and [sbd] devices = [\"/dev/disk/by-id/DISK\"]. fence_sbd calls a program\n\
-        /usr/sbin/sbd: where there is none, a link of that name to this program serves it."
+        after_help = "Examples:\n  systole sbd -d /dev/disk/by-id/DISK create        OVERWRITES the first \
+             megabyte\n  systole sbd -d /dev/disk/by-id/DISK list\n  systole sbd -d \
+             /dev/disk/by-id/DISK message host2 test\n\nThe disk format and the commands are \
+             compatible with Debian's sbd. A node watches its slot if its systole.toml \
+             has\n[watchdog] device = \"/dev/watchdog\" and [sbd] devices = \
+             [\"/dev/disk/by-id/DISK\"]. fence_sbd runs\n/usr/sbin/sbd: if that is not installed, \
+             a symlink of that name to this binary works instead."
     )]
     Sbd(sbd::Tool),
     /// Serve the web UI and Prometheus metrics
     #[command(
         args_conflicts_with_subcommands = true,
-        after_help = "Examples:\n  \
-        systemctl enable --now systole-web      serve them, now and after each boot\n  \
-        ssh -L 9664:localhost:9664 host1        from elsewhere; then open http://localhost:9664\n  \
-        curl localhost:9664/metrics\n  \
-        systole web rules > /etc/prometheus/systole.yml\n\n\
-        Metrics are for this machine alone until /etc/systole/systole.toml names networks:\n  \
-        [metrics]\n  from = [\"127.0.0.0/8\", \"::1\", \"192.0.2.0/24\"]\n\n\
-        So is the page. Networks named below [web] reach both at https://THIS-MACHINE:7630, with what `systole token --web` prints."
+        after_help = "Examples:\n  systemctl enable --now systole-web      start it now and at each \
+             boot\n  ssh -L 9664:localhost:9664 host1        from elsewhere; then open \
+             http://localhost:9664\n  curl localhost:9664/metrics\n  systole web rules > \
+             /etc/prometheus/systole.yml\n\nMetrics are served only to this machine, unless \
+             /etc/systole/systole.toml lists other networks:\n  [metrics]\n  from = \
+             [\"127.0.0.0/8\", \"::1\", \"192.0.2.0/24\"]\n\nSo is the web UI. Networks listed \
+             under [web] reach both at https://THIS-MACHINE:7630, with a link or token from \
+             `systole token --web`."
     )]
     Web(web::Web),
     /// Print a systemd unit for the daemon
@@ -126,8 +127,9 @@ enum Command {
     },
     /// Create symlinks for the tools under their usual names
     #[command(
-        after_help = "Examples:\n  systole links /usr/local/sbin\n  systole links --force /usr/sbin\n\n\
-        What has one of the names and is not ours is left alone, and the exit code is 108 then."
+        after_help = "Examples:\n  systole links /usr/local/sbin\n  systole links --force \
+             /usr/sbin\n\nExisting files that do not belong to Systole are left alone; the exit \
+             code is then 108."
     )]
     Links {
         /// Rename conflicting files to NAME.saved
@@ -315,14 +317,14 @@ fn main() -> ExitCode {
                 .map(|n| n.to_string_lossy().into_owned())
                 .unwrap_or_default();
             let known = agents::NATIVE.join(", ");
-            eprintln!("systole agent: there is no agent `{name}`; there are {known}");
+            eprintln!("systole agent: there is no agent `{name}`; built-in agents: {known}");
             ExitCode::from(5)
         }
         Command::Crm(_)
         | Command::Simulate(_)
         | Command::Demo(_)
         | Command::Lab(Lab::Chaos(_) | Lab::Calm(_) | Lab::Outages(_)) => {
-            unreachable!("opened by a door")
+            unreachable!("dispatched before argument parsing")
         }
     }
 }

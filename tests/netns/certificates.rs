@@ -71,7 +71,7 @@ fn all_are_replaced_under_a_client_that_writes() {
             .unwrap();
         println!("{rotated}");
         assert_eq!(
-            rotated.matches("uses its certificate 2 now").count(),
+            rotated.matches("now uses certificate 2,").count(),
             3,
             "{rotated}"
         );
@@ -93,7 +93,7 @@ fn all_are_replaced_under_a_client_that_writes() {
             .unwrap();
         println!("{rotated}");
         assert!(
-            rotated.contains("is replaced: all nodes have new"),
+            rotated.contains("was replaced: all nodes have new"),
             "{rotated}"
         );
         let written = writer.stop();

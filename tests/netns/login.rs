@@ -46,7 +46,7 @@ impl Visitor<'_> {
     /// Returns a login link, as created by a user with a shell on this host.
     fn link(&self, host: &str) -> String {
         let told = self.token(host, &[]);
-        assert!(!told.contains("Nothing answers"), "{told}");
+        assert!(!told.contains("The web server is not responding"), "{told}");
         told.lines().next().unwrap_or_default().to_owned()
     }
 }
@@ -86,7 +86,7 @@ fn people_and_programs_come_from_another_machine() {
     let pages = || {
         let open = |host: &String| {
             let told = cluster.systole(host, &["token", "--web"]);
-            told.is_ok_and(|told| !told.contains("Nothing answers"))
+            told.is_ok_and(|told| !told.contains("The web server is not responding"))
         };
         lab.names().iter().all(open)
     };

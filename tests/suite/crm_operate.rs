@@ -296,7 +296,7 @@ fn unconfirmed_change_is_rolled_back_even_after_daemon_restart() {
     });
     assert!(node.ok("crm configure show").contains("primitive d"));
     let line = node.ok("crm cib log -n 1");
-    assert!(line.contains("nobody confirmed it in time"), "{line}");
+    assert!(line.contains("not confirmed in time"), "{line}");
 }
 
 #[test]

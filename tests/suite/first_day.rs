@@ -238,7 +238,10 @@ fn isolated_node_can_be_stopped() {
         c.file("log3").contains("has lost touch with the majority")
     });
     let began = Instant::now();
-    assert_eq!(cluster.say(3, "stop"), "this node has left\n");
+    assert_eq!(
+        cluster.say(3, "stop"),
+        "cluster services stopped on this node\n"
+    );
     let took = began.elapsed();
     assert!(
         took < Duration::from_secs(30),

@@ -395,7 +395,8 @@ fn upgrade(cluster: &mut Cluster, old: &Path, new: &Path) {
     );
     cluster.replace(3, new);
     cluster.until("n3 knows who holds the level back", |cluster| {
-        let waits = format!("upgrade all members: n1 speaks {level}, n2 speaks {level}");
+        let waits =
+            format!("upgrade all members: n1 supports level {level}, n2 supports level {level}");
         cluster.level(3) == (level, waits)
     });
     // A downgrade is possible as long as the cluster level is unchanged.
@@ -403,7 +404,11 @@ fn upgrade(cluster: &mut Cluster, old: &Path, new: &Path) {
     cluster.replace(3, new);
     cluster.replace(2, new);
     cluster.until("only n1 holds it back", |cluster| {
-        cluster.level(2) == (level, format!("upgrade all members: n1 speaks {level}"))
+        cluster.level(2)
+            == (
+                level,
+                format!("upgrade all members: n1 supports level {level}"),
+            )
     });
     cluster.replace(1, new);
     cluster.until("the level has risen", |cluster| {

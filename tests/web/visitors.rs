@@ -44,7 +44,7 @@ impl Stage<'_> {
         let all = [&["token", "--web"], words].concat();
         patiently("the page", || {
             let told = self.cluster.systole(host, &all).ok()?;
-            let is_open = !told.contains("Nothing answers");
+            let is_open = !told.contains("The web server is not responding");
             is_open.then(|| told.trim().to_owned())
         })
     }

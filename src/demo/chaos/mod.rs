@@ -446,7 +446,7 @@ impl Chaos<'_> {
     /// Classifies a daemon exit that the test did not cause.
     fn explain_death(&mut self, now: Mono, host: &str) -> io::Result<()> {
         let log = self.end_of_log(host, 12);
-        if log.contains("killing it and stopping them") {
+        if log.contains("resources in time: killed it") {
             // The daemon was paused or starved, so the guard acted as designed.
             self.report.guard_acted += 1;
             return self.say(&format!("{host}: the guard killed the daemon"));
