@@ -11,7 +11,7 @@ const SUSPICIONS: [(&str, &str); 7] = [
     ("the run lease has run out", LEASE_LOST),
     ("has lost touch with the majority", "a node lost quorum"),
     ("resources in time: killed it", "a guard killed a daemon"),
-    ("the disk below ", "a disk was declared hung"),
+    ("a disk write in ", "a disk was declared hung"),
     ("Event failed", "an operation failed"),
 ];
 

@@ -271,7 +271,7 @@ pub(crate) fn oversized_document(lab: &Lab) {
         (
             &["cibadmin", "-M", "-c", "-o", "crm_config", "-x", &large],
             65,
-            &["at most 32 MiB", "smaller parts"],
+            &["the limit is 32 MiB", "smaller parts"],
         ),
         (
             &["cibadmin", "-M", "-c", "-o", "crm_config", "-x", &huge],

@@ -317,7 +317,7 @@ fn every_room_introduces_itself() {
             .take_while(|line| line.starts_with("//!"))
             .collect();
         let starts = |word: &str| header.iter().any(|line| line.contains(&format!("{word}:")));
-        for word in ["Enters", "Leaves", "May touch"]
+        for word in ["Inputs", "Outputs", "Side effects"]
             .into_iter()
             .filter(|word| !starts(word))
         {

@@ -45,7 +45,7 @@ fn a_member_that_was_stopped_on_purpose_stays_stopped() {
 fn conflicting_attributes_are_removed_or_reported() {
     let on = "resource maintenance a on";
     let told = last(&[on, "resource manage a"]);
-    assert!(told.contains("a stays left alone"), "{told}");
+    assert!(told.contains("a stays unmanaged"), "{told}");
     let whole = last(&["maintenance on", "resource manage a"]);
     assert!(whole.contains("crm maintenance off"), "{whole}");
     let above = last(&["resource unmanage g", "resource maintenance b off"]);
