@@ -445,7 +445,11 @@ mod tests {
             println!("skipped: this file system does not say what it has in memory");
             return;
         }
-        forget_cached(&path).expect("forgotten");
-        assert_eq!(cached(&path), Some(false));
+        // The probe starts readahead, which a fast disk may complete before the probe returns.
+        let is_evicted = |_| {
+            forget_cached(&path).expect("forgotten");
+            cached(&path) == Some(false)
+        };
+        assert!((0..50).any(is_evicted));
     }
 }
