@@ -11,7 +11,7 @@ use crate::policy::SetsAt;
 use crate::terms::{span, text};
 use crate::xml::Element;
 
-use super::vocab::{Moment, What};
+use super::types::{Moment, What};
 
 /// One recipient of an alert, with the settings needed to invoke the agent.
 #[derive(Debug, Clone, PartialEq, Eq)]

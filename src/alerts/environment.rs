@@ -1,7 +1,7 @@
 //! Environment variables passed to alert agents. // rules/cluster §17.3
 
 use super::config::Receiver;
-use super::vocab::{Happened, Moment, What};
+use super::types::{Happened, Moment, What};
 
 /// Builds the environment of one call. Parameters come first so that they cannot override event
 /// variables.

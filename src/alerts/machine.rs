@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::config::receivers;
 use super::environment;
-use super::vocab::{Call, Effect, Event, Happened};
+use super::types::{Call, Effect, Event, Happened};
 use crate::cib::Cib;
 
 /// Maximum queued calls per receiver. On overflow the oldest is dropped, since the newest reflect

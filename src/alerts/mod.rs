@@ -6,14 +6,18 @@
 //!
 //! Side effects: none, except that `shell` runs agents through `crate::process`.
 
-mod vocab;
+mod types;
 
 mod config;
 mod environment;
 mod machine;
 
-pub mod shell;
+pub mod driver;
 
 pub use config::{Receiver, Select, receivers};
 pub use machine::Machine;
-pub use vocab::{Call, Effect, Event, Happened, Moment, What};
+pub use types::{Call, Effect, Event, Happened, Moment, What};
+
+// Released library paths.
+#[doc(hidden)]
+pub use driver as shell;

@@ -20,11 +20,11 @@ use crate::cib::status::node_state::{NodeState, Place};
 use crate::clock::Mono;
 use crate::terms::{NodeId, NodeName};
 
-use super::value::{computed, same};
-use super::vocab::{
+use super::types::{
     Answer, Cell, Effect, Event, Kind, Message, Refusal, Request, Stamp, Ticket, Wait, Which,
     WriteId,
 };
+use super::value::{computed, same};
 use super::writer::{Seen, Writer};
 
 /// Current time, supplied by the driver.

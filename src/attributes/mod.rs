@@ -7,19 +7,23 @@
 //!
 //! Side effects: none, except that `shell` reads the clock.
 
-mod vocab;
+mod types;
 
 mod machine;
 mod value;
 mod writer;
 
-pub mod shell;
+pub mod driver;
 
 pub use machine::{Machine, Now};
-pub use vocab::{
+pub use types::{
     Answer, Cell, Changed, Effect, Event, Kind, Message, Refusal, Request, Stamp, Ticket, Wait,
     Which, WriteId,
 };
 
 /// RPC service name for attribute requests and messages.
 pub const NAME: &str = "attributes";
+
+// Released library paths.
+#[doc(hidden)]
+pub use driver as shell;

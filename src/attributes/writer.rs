@@ -10,8 +10,8 @@ use crate::terms::NodeName;
 use crate::xml::Element;
 
 use super::machine::Machine;
+use super::types::{Changed, Effect, WriteId};
 use super::value::same;
-use super::vocab::{Changed, Effect, WriteId};
 
 /// Cache of the transient attributes in the CIB, by node. Unchanged elements are not parsed again.
 #[derive(Debug, Default)]

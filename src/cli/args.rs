@@ -2,18 +2,18 @@
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 
-mod bring;
 mod cluster;
 mod configure;
 mod crmsh;
-mod later;
+mod lazy;
+mod migration;
 mod operate;
 
-pub use bring::{Import, Watch};
 pub use cluster::Cluster;
 pub use configure::{Configure, Words};
 pub use crmsh::{History, Maintenance, Past, Ra, Secret, Site, Trace};
-pub use later::Later;
+pub use lazy::Later;
+pub use migration::{Import, Watch};
 pub(crate) use operate::seconds;
 pub use operate::{Apply, Cib, Committing, Doctor, Drill, Undo, Vouching};
 

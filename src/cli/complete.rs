@@ -22,11 +22,11 @@ use crate::{
 
 use super::{args::Line, out::visible, shell::Shell, show::daemon::parameters, tools};
 
+mod candidate;
 mod text;
-mod word;
 
+pub(crate) use candidate::Candidate;
 pub(crate) use text::{Offer, in_text};
-pub(crate) use word::Candidate;
 
 /// Commands available at every level.
 pub(super) const EVERYWHERE: &[&str] = &[

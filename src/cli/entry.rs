@@ -11,7 +11,7 @@ use clap::{Parser, error::ErrorKind};
 use crate::{
     cli::{
         access::{copy_named, reach},
-        table::{self, check_words},
+        dispatch::{self, check_words},
     },
     terms::CrmExit,
 };
@@ -32,7 +32,7 @@ pub fn called_as(args: &[String]) -> Option<u8> {
     let program = args.first()?;
     let name = Path::new(program).file_name()?.to_str()?;
     let second = args.get(1).map(String::as_str);
-    if let Some(exit) = table::called_as(program, &args[1..]) {
+    if let Some(exit) = dispatch::called_as(program, &args[1..]) {
         return Some(code(exit));
     }
     let exit = match (name, second) {
@@ -45,7 +45,7 @@ pub fn called_as(args: &[String]) -> Option<u8> {
                 | "doctor",
             ),
         ) => crm(&args[1..]),
-        (_, Some(tool)) => table::called_as(tool, &args[2..])?,
+        (_, Some(tool)) => dispatch::called_as(tool, &args[2..])?,
         _ => return None,
     };
     Some(code(exit))
@@ -115,7 +115,7 @@ fn crm(words: &[String]) -> CrmExit {
         (None, Some(level)) if prompt::is_bare(&level) => {
             prompt::interactive(&mut shell, prompt::name_of(&level))
         }
-        (None, Some(level)) => table::run(
+        (None, Some(level)) => dispatch::run(
             &mut shell,
             Line {
                 force: false,

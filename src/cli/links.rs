@@ -3,14 +3,14 @@
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use super::table;
+use super::dispatch;
 
 /// Entry point names in addition to those of the tools.
 const DOORS: &[&str] = &["crm", "crm_simulate"];
 
 /// Returns all names under which the binary can be invoked.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    DOORS.iter().copied().chain(table::names())
+    DOORS.iter().copied().chain(dispatch::names())
 }
 
 /// The result of creating the links.

@@ -9,7 +9,7 @@ use clap::{Command, CommandFactory};
 use clap_mangen::Man;
 use clap_mangen::roff::{Inline, Roff, bold, italic, roman};
 
-use super::{args::Crm, cmd::simulate, table};
+use super::{args::Crm, cmd::simulate, dispatch};
 
 /// The manual section for system administration commands.
 const SECTION: &str = "8";
@@ -47,8 +47,8 @@ fn pages(systole: Command) -> Result<Vec<(String, Vec<u8>)>> {
     let mut pages = Vec::new();
     tree(systole, ELSEWHERE, &mut pages)?;
     tree(Crm::command(), &[], &mut pages)?;
-    for name in table::names() {
-        pages.push((name.to_owned(), of_help(name, &table::help_text(name))?));
+    for name in dispatch::names() {
+        pages.push((name.to_owned(), of_help(name, &dispatch::help_text(name))?));
     }
     let text = simulate::help_text();
     pages.push(("crm_simulate".to_owned(), of_help("crm_simulate", text)?));

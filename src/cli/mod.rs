@@ -8,34 +8,40 @@
 pub mod access;
 pub(crate) mod admin;
 pub(crate) mod analysis;
+pub(crate) mod api_version;
 pub mod args;
+pub mod bootstrap;
 pub(crate) mod change;
 pub mod cmd;
 pub(crate) mod complete;
 pub mod completions;
-pub(crate) mod dialect;
+pub(crate) mod decode;
+pub mod dispatch;
 pub mod entry;
 pub mod failure;
-pub mod found;
 pub(crate) mod import;
 pub mod links;
 pub mod man;
 pub mod out;
 pub mod prompt;
-pub mod saved;
+pub mod scheduler_inputs;
 pub mod schemas;
 pub mod shell;
 pub mod show;
-pub mod table;
 pub(crate) mod terminal;
 pub mod tools;
 pub(crate) mod waiting;
 pub mod watch;
-pub(crate) mod written;
 
 // Released library paths.
 #[doc(hidden)]
 pub use crate::language;
+#[doc(hidden)]
+pub use bootstrap as found;
+#[doc(hidden)]
+pub use dispatch as table;
+#[doc(hidden)]
+pub use scheduler_inputs as saved;
 
 #[cfg(test)]
 mod tests;

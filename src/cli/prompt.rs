@@ -6,7 +6,7 @@ use clap::CommandFactory;
 use rustyline::{CompletionType, Editor, error::ReadlineError, history::FileHistory};
 
 use crate::{
-    cli::{admin::configuration::Session, args::parse_line, cmd::commit::at_once, table},
+    cli::{admin::configuration::Session, args::parse_line, cmd::commit::at_once, dispatch},
     language::{Statement, statements},
     terms::CrmExit,
 };
@@ -15,9 +15,10 @@ use super::{
     args::{Committing, Level, Line},
     cmd::configure,
     complete::{Names, Words, names},
+    decode,
     failure::Failure,
     shell::Shell,
-    waiting, written,
+    waiting,
 };
 
 /// Levels that can be entered.
@@ -96,7 +97,7 @@ pub(crate) fn batch(shell: &mut Shell, file: &str) -> Result<(), Failure> {
             Failure::new(failure.exit, format!("failed to read {file}: {failure}"))
         })?;
     }
-    let (source, doubt) = written::text(file, &bytes)?;
+    let (source, doubt) = decode::text(file, &bytes)?;
     if let Some(doubt) = doubt {
         shell.warn(&doubt);
     }
@@ -203,7 +204,7 @@ fn statement(
         return configure::state(shell, text);
     }
     match parse_line(&words) {
-        Ok(line) => table::run(shell, line),
+        Ok(line) => dispatch::run(shell, line),
         Err(error) if matches!(error.kind(), clap::error::ErrorKind::DisplayHelp) => {
             shell.say(&error.to_string())
         }
@@ -324,7 +325,7 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
     if !std::io::stdin().is_terminal() {
         let mut bytes = Vec::new();
         std::io::stdin().lock().read_to_end(&mut bytes)?;
-        let (source, _) = written::text("standard input", &bytes)?;
+        let (source, _) = decode::text("standard input", &bytes)?;
         return script(shell, &source, level);
     }
     shell.deferred = true;

@@ -2,16 +2,16 @@
 
 use crate::{
     cib::Cib,
-    cli::{args::parse_line, out::Kept, table},
+    cli::{args::parse_line, dispatch, out::Kept},
     terms::CrmExit,
     xml::write,
 };
 
 use super::{access::File, out::Out, shell::Shell};
 
+mod commands;
+mod crmsh_behaviour;
 mod explain;
-mod habits;
-mod words;
 
 /// Runs commands in order on an empty CIB. Returns their output, errors and non-zero exit codes.
 fn session(lines: &[&str]) -> String {
@@ -32,7 +32,7 @@ fn session_on(cib: &str, lines: &[&str]) -> String {
         shell.colour = false;
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let exit = match parse_line(&words) {
-            Ok(line) => match table::run(&mut shell, line) {
+            Ok(line) => match dispatch::run(&mut shell, line) {
                 Ok(()) => CrmExit::OK,
                 Err(failure) => shell.fail(&failure),
             },

@@ -24,7 +24,7 @@ use crate::terms::{Disks, NodeId, NodeName, Pledge};
 use crate::xml::Element;
 
 use super::minority;
-use super::vocab::Peer;
+use super::types::Peer;
 
 /// What a node's entry in the CIB should say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

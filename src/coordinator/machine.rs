@@ -8,7 +8,7 @@ use super::abort::{Abort, Completion};
 use super::join::{self, Proof, Wanted};
 use super::outcome::{self, Entry, Seen};
 use super::remote;
-use super::vocab::{Authority, Deed, Effect, Event, Lost, Order, Peer, Picture, Startup, WriteId};
+use super::types::{Authority, Deed, Effect, Event, Lost, Order, Peer, Picture, Startup, WriteId};
 use super::walk::{Limits, Walk};
 use crate::cib::config::options;
 use crate::cib::{Cib, Command};

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use crate::executor::agent::{Place, inherited};
 use crate::fencer;
-use crate::process::names::User;
+use crate::process::nss::User;
 use crate::rpc::{NodeConfig, Paths};
 use crate::terms::NodeName;
 
@@ -41,9 +41,9 @@ fn reached_by(paths: &Paths) -> Vec<(String, String)> {
 }
 
 /// Returns the search path and environment for fence agents.
-pub(super) fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::shell::Config {
+pub(super) fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::driver::Config {
     let place = place(paths, &config.name);
-    fencer::shell::Config {
+    fencer::driver::Config {
         node: config.name.clone(),
         place: fencer::agent::Place {
             agents: vec!["/usr/sbin".into(), paths.data.join("agents/fence")],
@@ -55,14 +55,14 @@ pub(super) fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::shell
 }
 
 /// Returns the environment of alert agents, apart from the event variables.
-pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts::shell::Config {
+pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts::driver::Config {
     let place = place(paths, &config.name);
     let mut env = vec![
         ("LANG".into(), "C".into()),
         ("HA_SBIN_DIR".into(), place.tools.display().to_string()),
     ];
     env.extend(place.extra_env);
-    crate::alerts::shell::Config {
+    crate::alerts::driver::Config {
         env,
         user: alert_user(),
         own: place.own_agents.join("alert"),
@@ -72,7 +72,7 @@ pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts:
 
 /// Returns the user that alert agents run as: `hacluster`, which existing scripts expect, if it
 /// exists. // rules/cluster §17.2
-fn alert_user() -> Option<crate::alerts::shell::User> {
+fn alert_user() -> Option<crate::alerts::driver::User> {
     if !rustix::process::geteuid().is_root() {
         return None;
     }
@@ -81,7 +81,7 @@ fn alert_user() -> Option<crate::alerts::shell::User> {
     // In a user namespace, most users are not mapped.
     let maps = [("/proc/self/uid_map", ids.0), ("/proc/self/gid_map", ids.1)];
     let there = maps.iter().all(|(file, id)| is_mapped(file, *id));
-    there.then_some(crate::alerts::shell::User {
+    there.then_some(crate::alerts::driver::User {
         ids,
         home: user.home,
         name: user.name,

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::invite::Invited;
 use super::outcome::{Failure, failure, finish};
-use super::{boot, preflight};
+use super::web_token::Invited;
+use super::{preflight, systemd_unit};
 use crate::raft::MemberRole;
 use crate::rpc::{self, AdminAnswer, AdminRequest, Paths};
 use crate::terms::{CrmExit, NodeName, span};
@@ -316,9 +316,9 @@ impl Manner {
     /// Starts the node's unit, unless it is not installed or `--no-start` was given. Returns
     /// whether it was started.
     pub(super) fn start(&self, unit: &str, dir: Option<&Path>) -> Result<bool, Failure> {
-        let can = !self.no_start && boot::can_start(unit, dir);
+        let can = !self.no_start && systemd_unit::can_start(unit, dir);
         if can {
-            boot::start(unit)?;
+            systemd_unit::start(unit)?;
         }
         Ok(can)
     }

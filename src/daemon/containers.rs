@@ -1,6 +1,6 @@
 //! Enrollment of bundle containers by the member that hosts them. Before a container starts, its
 //! host writes the key file that the container authenticates with. If the container has no
-//! certificate when the member connects, it is issued one. See `rpc/newcomer.rs` for the protocol
+//! certificate when the member connects, it is issued one. See `rpc/container_enrollment.rs` for the protocol
 //! and its impersonation risks.
 
 use std::path::PathBuf;

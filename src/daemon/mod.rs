@@ -8,37 +8,37 @@
 
 mod addresses;
 mod agent_env;
-mod anew;
-mod boot;
 mod certificates;
-mod checkup;
 mod command;
 mod containers;
 mod deliver;
+mod diagnostics;
+mod event_metrics;
 pub mod guard;
 mod housekeeping;
-mod inputs;
-mod invite;
 mod log;
+mod notifications;
 mod outcome;
-mod outside;
-mod part;
 mod preflight;
+mod reload;
 pub mod remote;
 mod renewal;
-mod reports;
+mod report_part;
+mod result_writer;
 mod route;
 mod runtime;
+mod scheduler_inputs;
 mod secrets;
 mod service;
 mod shared;
 #[cfg(any(debug_assertions, feature = "simulation"))]
 pub mod simulation;
-mod spare;
 mod start;
 mod stop;
 mod supervisor;
-mod tally;
+mod systemd_unit;
+mod voter_replacement;
+mod web_token;
 
 pub use command::{Init, Join, Token, init, join, links, man, schemas, token, unit};
 pub use guard::process::guard_process;

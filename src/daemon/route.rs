@@ -12,12 +12,12 @@ use futures_util::FutureExt as _;
 use tokio::sync::mpsc;
 
 use super::deliver::Teller;
+use super::event_metrics::Tally;
 use super::guard::{Feeder, Look, Renewals};
-use super::outside;
+use super::notifications;
 use super::remote::Links;
-use super::reports;
+use super::result_writer;
 use super::shared::{Ask, Shared};
-use super::tally::Tally;
 use crate::alerts;
 use crate::attributes;
 use crate::clock::{self, Mono, wall_s};
@@ -45,22 +45,22 @@ pub(super) struct Router {
     /// The log position of the voter set last sent to the failure detector.
     pub(super) roll_told: presence::Roll,
     pub(super) coordinator: coordinator::Handle,
-    pub(super) executor: executor::shell::Handle,
-    pub(super) fencer: fencer::shell::Handle,
-    pub(super) attributes: attributes::shell::Handle,
-    pub(super) alerts: alerts::shell::Handle,
+    pub(super) executor: executor::driver::Handle,
+    pub(super) fencer: fencer::driver::Handle,
+    pub(super) attributes: attributes::driver::Handle,
+    pub(super) alerts: alerts::driver::Handle,
     /// Connections to remote nodes.
     pub(super) links: Links,
     /// Node membership as last reported to alert agents; `None` before the first check.
     pub(super) members_told: Option<BTreeMap<String, bool>>,
-    pub(super) reports: reports::Writer,
+    pub(super) reports: result_writer::Writer,
     pub(super) teller: Teller,
     pub(super) asks: mpsc::UnboundedSender<Ask>,
     pub(super) newest: Arc<AtomicU64>,
     pub(super) shared: Arc<Shared>,
     pub(super) feeder: Arc<std::sync::Mutex<Feeder>>,
     /// Rewrites the file from which clients read the member list.
-    pub(super) describe: outside::Describe,
+    pub(super) describe: notifications::Describe,
     /// Starts a new guard. `new_guard_at` is when it was last called.
     pub(super) new_guard: Box<dyn Fn() + Send + Sync>,
     pub(super) new_guard_at: Mono,
@@ -97,8 +97,8 @@ pub(super) struct Inbox {
     pub(super) changes: Changes,
     pub(super) presence: mpsc::UnboundedReceiver<presence::Effect>,
     pub(super) coordinator: mpsc::UnboundedReceiver<coordinator::Effect>,
-    pub(super) executor: mpsc::UnboundedReceiver<executor::shell::Out>,
-    pub(super) fencer: mpsc::UnboundedReceiver<fencer::shell::Out>,
+    pub(super) executor: mpsc::UnboundedReceiver<executor::driver::Out>,
+    pub(super) fencer: mpsc::UnboundedReceiver<fencer::driver::Out>,
     pub(super) attributes: mpsc::UnboundedReceiver<attributes::Effect>,
     pub(super) asks: mpsc::UnboundedReceiver<Ask>,
     pub(super) wants: mpsc::UnboundedReceiver<Want>,
@@ -110,8 +110,8 @@ enum Input {
     Leadership,
     Presence(presence::Effect),
     Coordinator(coordinator::Effect),
-    Executor(executor::shell::Out),
-    Fencer(fencer::shell::Out),
+    Executor(executor::driver::Out),
+    Fencer(fencer::driver::Out),
     Attributes(attributes::Effect),
     Ask(Ask),
     Want(Want),
@@ -227,7 +227,7 @@ impl Router {
         };
         self.presence
             .set_addresses(members.values().map(addresses).collect());
-        self.attributes.send(outside::members(&members)).await;
+        self.attributes.send(notifications::members(&members)).await;
         (self.describe)(&members);
         let members = members.values().map(|m| Member {
             id: m.id,
@@ -251,21 +251,21 @@ impl Router {
         self.presence.tell(told).await;
     }
 
-    async fn on_executor(&mut self, out: executor::shell::Out) {
+    async fn on_executor(&mut self, out: executor::driver::Out) {
         match out {
-            executor::shell::Out::Reports(reports) => {
+            executor::driver::Out::Reports(reports) => {
                 self.alert_results(&reports);
                 self.step(Event::Reports(reports)).await;
             }
-            executor::shell::Out::Device(run, task) => {
+            executor::driver::Out::Device(run, task) => {
                 self.fencer.send(node::devices::call(run, &task)).await;
             }
-            executor::shell::Out::Link(run, order) => self.links.task(run, order),
+            executor::driver::Out::Link(run, order) => self.links.task(run, order),
         }
     }
 
-    async fn on_fencer(&mut self, out: fencer::shell::Out) {
-        use fencer::shell::Out;
+    async fn on_fencer(&mut self, out: fencer::driver::Out) {
+        use fencer::driver::Out;
         match out {
             Out::Send(name, message) => self.tell_fencer(name, message),
             Out::Done(request, _, outcome) => {
@@ -342,7 +342,7 @@ impl Router {
         let (now, view) = (Mono::now(), self.presence.view());
         let life = Some(view.incarnation).filter(|_| view.held);
         let upgrade = &mut self.guard_upgrade;
-        if is_busy || !node::words::belongs(self.node.cib(), self.me, life) {
+        if is_busy || !node::convert::belongs(self.node.cib(), self.me, life) {
             upgrade.quiet_since = None;
         } else if now.since(*upgrade.quiet_since.get_or_insert(now)) >= GUARD_UPGRADE_MS {
             upgrade.is_done = true;

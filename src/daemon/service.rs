@@ -1,17 +1,17 @@
 //! Handles requests from peers and clients by turning them into commands for the state machines.
 //! Authorization has already been checked (`rpc::authorise`).
 
+mod admission;
+mod agent_output;
 mod calls;
 mod cleanup;
-mod door;
-pub(super) mod guests;
-mod inputs;
 mod live_status;
-pub(super) mod measured;
 mod members;
+pub(super) mod metrics;
 mod removal;
-mod said;
+mod scheduler_inputs;
 mod status;
+pub(super) mod web_auth;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 
 use super::deliver::{self, Teller};
 use super::outcome::Failure;
-use super::part;
+use super::report_part;
 use super::shared::{Ask, Shared};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib, Command};
@@ -47,9 +47,9 @@ pub(super) struct Service {
     pub(super) common: rpc::Common,
     pub(super) presence: presence::Handle,
     pub(super) coordinator: coordinator::Handle,
-    pub(super) executor: executor::shell::Handle,
-    pub(super) fencer: fencer::shell::Handle,
-    pub(super) attributes: attributes::shell::Handle,
+    pub(super) executor: executor::driver::Handle,
+    pub(super) fencer: fencer::driver::Handle,
+    pub(super) attributes: attributes::driver::Handle,
     pub(super) links: super::remote::Links,
     pub(super) asks: mpsc::UnboundedSender<Ask>,
     pub(super) newest: Arc<AtomicU64>,
@@ -58,8 +58,8 @@ pub(super) struct Service {
     pub(super) feeder: Arc<std::sync::Mutex<super::guard::Feeder>>,
     pub(super) addresses: Arc<super::addresses::Addresses>,
     pub(super) certificates: Arc<super::certificates::Certificates>,
-    pub(super) parts: part::Parts,
-    pub(super) guests: guests::Guests,
+    pub(super) parts: report_part::Parts,
+    pub(super) guests: web_auth::Guests,
     /// Shared disks by which this node is fenced.
     pub(super) disks: crate::sbd::Health,
     /// The durations of this node's timing profile.

@@ -9,7 +9,7 @@ use tokio::sync::{oneshot, watch};
 use super::deliver;
 use super::guard;
 use super::remote;
-use super::service::measured::Heard;
+use super::service::metrics::Heard;
 use crate::cib::Cib;
 use crate::coordinator;
 use crate::fencer;

@@ -19,18 +19,18 @@ use super::agent_env::{alert_config, fencer_config};
 use super::certificates::Certificates;
 use super::containers::Containers;
 use super::deliver::Teller;
+use super::event_metrics::Tally;
 use super::guard::{self, Feeder, Journal, Look, Renewals};
-use super::inputs::{self, Decided, Keeper};
 use super::remote::{self, Links};
-use super::reports;
+use super::result_writer;
 use super::route::{GuardUpgrade, Inbox, Router};
 use super::runtime;
+use super::scheduler_inputs::{self, Decided, Keeper};
 use super::service::Service;
 use super::shared::Shared;
 use super::stop::{self, Stopper};
 use super::supervisor::{Supervisor, Watched};
-use super::tally::Tally;
-use crate::cli::saved::Series;
+use crate::cli::scheduler_inputs::Series;
 use crate::clock::{Mono, boot_us, wall_s};
 use crate::coordinator;
 use crate::counts;
@@ -162,15 +162,15 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     let certificates =
         Certificates::start(raft.clone(), peers.clone(), keys.clone(), paths.clone())?;
     let containers = Containers::new(Arc::clone(&certificates), keys.clone(), raft.clone());
-    let (executor, executor_out) = executor::shell::start_with_register(
+    let (executor, executor_out) = executor::driver::start_with_register(
         executor_config(&paths, &config, &raft, &feeder, &containers),
         Arc::clone(&newest),
         runtime::agent_register(&paths),
     );
     let (fencer, fencer_out) =
-        fencer::shell::start_with_term(fencer_config(&paths, &config), Arc::clone(&newest));
-    let (attributes, attributes_out) = crate::attributes::shell::start(me, name.clone());
-    let alerts = crate::alerts::shell::start(alert_config(&paths, &config));
+        fencer::driver::start_with_term(fencer_config(&paths, &config), Arc::clone(&newest));
+    let (attributes, attributes_out) = crate::attributes::driver::start(me, name.clone());
+    let alerts = crate::alerts::driver::start(alert_config(&paths, &config));
     let settings = coordinator::Settings {
         me,
         seed: rand::random(),
@@ -247,8 +247,8 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         feeder: Arc::clone(&feeder),
         addresses: Arc::clone(&addresses),
         certificates,
-        parts: super::part::Parts::new(paths.clone()),
-        guests: super::service::guests::Guests::new(
+        parts: super::report_part::Parts::new(paths.clone()),
+        guests: super::service::web_auth::Guests::new(
             paths.clone(),
             executor.place().secrets.clone(),
         ),
@@ -312,7 +312,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         alerts: alerts.clone(),
         links,
         members_told: None,
-        reports: reports::Writer::start(
+        reports: result_writer::Writer::start(
             raft.clone(),
             executor.clone(),
             (me, name.clone()),
@@ -324,7 +324,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
         newest,
         shared: Arc::clone(&shared),
         feeder: Arc::clone(&feeder),
-        describe: super::outside::describe(&paths.data, &config),
+        describe: super::notifications::describe(&paths.data, &config),
         new_guard: {
             let data = paths.data.clone();
             Box::new(move || guard::process::spawn(&data, &program))
@@ -355,7 +355,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     supervisor.spawn("the address watcher", addresses.follow(raft.clone()));
     supervisor.spawn(
         "the reload handler",
-        super::anew::when_asked(executor.clone(), Some(raft.clone())),
+        super::reload::when_asked(executor.clone(), Some(raft.clone())),
     );
     supervisor.spawn(
         "housekeeping",
@@ -536,21 +536,21 @@ fn executor_config(
     raft: &Raft,
     feeder: &Arc<Mutex<Feeder>>,
     containers: &Arc<Containers>,
-) -> executor::shell::Config {
+) -> executor::driver::Config {
     let containers = Arc::clone(containers);
     let feeder = Arc::clone(feeder);
     let tell = move |rsc: &_, stop: Option<&_>| {
         let mut feeder = feeder.lock().expect("lock is not poisoned");
         feeder.resource(rsc, stop)
     };
-    executor::shell::Config {
+    executor::driver::Config {
         place: place(paths, &config.name),
-        limit: executor::shell::Config::usual_limit(),
+        limit: executor::driver::Config::usual_limit(),
         state_dir: paths.data.join("executor"),
         run_dir: paths.data.join("run"),
         last_call: last_call(raft, config),
-        guard: Some(executor::shell::Guard(Arc::new(tell))),
-        ready: Some(executor::shell::Ready(Arc::new(move |call| {
+        guard: Some(executor::driver::Guard(Arc::new(tell))),
+        ready: Some(executor::driver::Ready(Arc::new(move |call| {
             containers.prepare(call)
         }))),
     }
@@ -598,7 +598,7 @@ fn plan(cib: &crate::cib::Cib, before: i64, kept: &mut Kept, keeper: &Keeper) ->
             series,
             is_explained: outcome.facts.rscs.len() * outcome.facts.nodes.len() < EXPLAINED,
             keep: crate::cib::config::options::integer(cib, series.option()),
-            outcome: inputs::fingerprint(&outcome.graph),
+            outcome: scheduler_inputs::fingerprint(&outcome.graph),
         });
     }
     for violation in &blocked {

@@ -229,7 +229,7 @@ pub(super) struct Leave<'a> {
     pub(super) name: &'a NodeName,
     pub(super) asks: &'a mpsc::UnboundedSender<Ask>,
     pub(super) shared: &'a Arc<Shared>,
-    pub(super) executor: &'a executor::shell::Handle,
+    pub(super) executor: &'a executor::driver::Handle,
     pub(super) stopper: &'a Stopper,
     /// Shutdown timeout, unless `shutdown-escalation` is set.
     pub(super) patience: Duration,

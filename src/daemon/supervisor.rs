@@ -79,8 +79,8 @@ impl Stall {
 pub(super) struct Watched {
     pub(super) router_steps: Arc<AtomicU64>,
     pub(super) coordinator: coordinator::Handle,
-    pub(super) executor: executor::shell::Handle,
-    pub(super) fencer: fencer::shell::Handle,
+    pub(super) executor: executor::driver::Handle,
+    pub(super) fencer: fencer::driver::Handle,
     pub(super) raft: Raft,
 }
 

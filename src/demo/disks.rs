@@ -18,7 +18,7 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use rustix::fs::{Mode, OFlags, open};
 use tokio::runtime::Runtime;
 
-use super::keeper::{Stall, Stutter};
+use super::disk_freezer::{Stall, Stutter};
 use super::lab::{Job, Lab, LabError, Plan, broken};
 use crate::clock::Mono;
 use crate::process::{How, Spec, run};

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::disks::Disk;
 use super::lab::kill_and_wait;
-use super::wires::Wires;
+use super::network::Wires;
 use crate::clock;
 
 const SOCKET: &str = "switch.sock";

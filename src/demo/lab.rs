@@ -22,9 +22,9 @@ use rustix::process::{Pid, Signal};
 
 use super::disks::Disks;
 use super::fence::Switch;
-use super::init::{News, Order};
-use super::rough::{Laid, Rough};
-use super::wires::Wires;
+use super::host_init::{News, Order};
+use super::impairment::{Laid, Rough};
+use super::network::Wires;
 use crate::clock;
 
 /// The name of the client machine.

@@ -11,7 +11,7 @@
 //! round:   add two addresses -> stall disks, cut one host's power -> probe both -> boot it -> delete them
 //! ```
 
-mod watch;
+mod round;
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -22,11 +22,11 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde::Serialize;
 
-use self::watch::Watch;
+use self::round::Watch;
 use super::cluster::Cluster;
-use super::enclose::{Side, enclose};
-use super::failure::Failure;
+use super::error::Failure;
 use super::lab::{Lab, Plan};
+use super::namespaces::{Side, enclose};
 
 /// Base configuration for all rounds.
 const POWER: &str = "property stonith-enabled=true no-quorum-policy=stop\nrsc_defaults resource-stickiness=100\n\

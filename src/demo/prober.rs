@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Duration;
 
-use super::init::ANSWER_PORT;
+use super::host_init::ANSWER_PORT;
 use crate::clock;
 use crate::net::garp::Wire;
 use crate::net::link::Kernel;

@@ -11,10 +11,10 @@ use clap::{Parser, ValueEnum};
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, Prober};
-use super::enclose::{Side, enclose, from_outside};
-use super::failure::Failure;
-use super::keeper::Stutter;
+use super::disk_freezer::Stutter;
+use super::error::Failure;
 use super::lab::{Lab, Plan};
+use super::namespaces::{Side, enclose, from_outside};
 use super::report::{Idle, Moment, Round, Spread, Summary, log_line, timeline};
 use crate::clock;
 

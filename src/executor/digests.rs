@@ -4,7 +4,7 @@
 use crate::terms::Verb;
 use crate::xml;
 
-use super::vocab::{Digests, Metadata, Order};
+use super::types::{Digests, Metadata, Order};
 
 /// Parameters that count as private when the metadata marks none.
 const PRIVATE: [&str; 3] = ["password", "passwd", "user"];

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::agent::systemd;
 use super::containment::{self, Owner, Process, ProcessTable, Ticks};
-use super::vocab::{Invocation, Outcome};
+use super::types::{Invocation, Outcome};
 use crate::process::ControlGroup;
 use crate::terms::{ExecStatus, RscId, Verb};
 

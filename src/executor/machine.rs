@@ -22,20 +22,20 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{AgentName, ExecStatus, OcfExit, OpKey, RscId, Term, TransitionKey, Verb};
 
 use super::digests;
-use super::memory::Memory;
+use super::history::Memory;
 use super::recurring::Recurring;
-use super::vocab::{
+use super::types::{
     Command, DeviceTask, Effect, Event, Execution, Invocation, Metadata, Order, Outcome, Pending,
     Refusal, Report, RunId,
 };
 
+mod reports;
 mod resource;
-mod told;
 
-use resource::{Entry, Op, Resource};
-use told::{
+use reports::{
     cancelled, cancelled_unrecorded, execution, is_announced, not_done, report_pending, withdrawn,
 };
+use resource::{Entry, Op, Resource};
 
 /// Time as the shell tells it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

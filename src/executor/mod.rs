@@ -3,24 +3,28 @@
 //! Leaves: `Effect::Run` and `Effect::Kill` for agents, `Effect::Report` for what belongs in the history.
 //! May touch: nothing itself; `shell` runs agents through `crate::process`.
 
-mod vocab;
+mod types;
 
+mod agent_output;
 mod boot;
 mod containment;
 mod digests;
+mod history;
 mod local;
 mod machine;
-mod memory;
 mod recurring;
-mod said;
 
 pub mod agent;
 mod calls;
-pub mod shell;
+pub mod driver;
 
+pub use agent_output::{Heard, SAID, Said, Words};
 pub use machine::{Machine, Now};
-pub use said::{Heard, SAID, Said, Words};
-pub use vocab::{
+pub use types::{
     Command, DeviceTask, Digests, Effect, Event, Execution, Invocation, Metadata, Order, Outcome,
     Parameter, Pending, Refusal, Report, RunId,
 };
+
+// Released library paths.
+#[doc(hidden)]
+pub use driver as shell;

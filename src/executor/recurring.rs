@@ -5,7 +5,7 @@
 use crate::clock::Mono;
 use crate::terms::{ExecStatus, OcfExit};
 
-use super::vocab::{Order, Outcome};
+use super::types::{Order, Outcome};
 
 /// One recurring operation of a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]

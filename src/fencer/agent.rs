@@ -9,7 +9,7 @@ use crate::terms::{span, text};
 use crate::xml::{self, Element, Limits};
 
 use super::slot;
-use super::vocab::{AgentRun, Device, Failure, Features};
+use super::types::{AgentRun, Device, Failure, Features};
 
 /// Where fence agents and their secrets are.
 #[derive(Debug, Clone, PartialEq, Eq)]

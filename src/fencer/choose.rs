@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::terms::{NodeName, RscId};
 
-use super::vocab::{Action, Capability};
+use super::types::{Action, Capability};
 
 /// What peers answered.
 pub(super) type Answers = BTreeMap<NodeName, Vec<Capability>>;

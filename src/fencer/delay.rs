@@ -1,7 +1,7 @@
 //! How long a device waits before it fences, so that of two nodes that shoot each other one is later.
 //! // rules/cluster §16.4
 
-use super::vocab::{Action, Delay};
+use super::types::{Action, Delay};
 
 /// The delay of one run; `random` is any number.
 pub(super) fn delay_ms(

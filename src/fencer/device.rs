@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::terms::{span, text};
 
-use super::vocab::{Action, Device, Features};
+use super::types::{Action, Device, Features};
 use super::{SBD_AGENT, WATCHDOG_AGENT};
 
 /// How a device finds out whether it can fence a node (`pcmk_host_check`).

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::terms::NodeName;
 
-use super::vocab::{OpId, Record, State};
+use super::types::{OpId, Record, State};
 
 /// Entries above which the older half of the completed ones is dropped.
 const MOST: usize = 500;

@@ -19,7 +19,7 @@ use super::device::{Check, hosts};
 use super::operation::WATCHDOG_AGENT;
 use super::slot;
 use super::step::{Now, Out};
-use super::vocab::{
+use super::types::{
     Action, AgentRun, Answer, AskId, Capability, Delay, Device, DeviceCall, DeviceVerb, Effect,
     Failure, Features, Life, Message, OpId, PeerRun, Query, Reply, RunId, Target, Ticket,
 };

@@ -7,13 +7,13 @@ use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeName, RscId, Term};
 
-use super::asked::Tools;
 use super::history::History;
 use super::jobs::Jobs;
 use super::operation::{A_HUMAN, Operation, WATCHDOG};
 use super::step::{Now, Out};
+use super::tool_requests::Tools;
 use super::topology::{self, NodeAttributes};
-use super::vocab::{
+use super::types::{
     Action, Answer, AskId, Command, Delay, Effect, Event, Failure, Level, Life, Message, Notice,
     OpId, Outcome, Record, Request, State,
 };

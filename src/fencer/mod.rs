@@ -3,14 +3,14 @@
 //! Leaves: `Effect::Run` for a fence agent, `Effect::Send` to other fencers, `Effect::Done` for the proven result.
 //! May touch: nothing itself; `shell` runs agents through `crate::process`.
 
-mod vocab;
+mod types;
 
 mod jobs;
 mod machine;
 mod operation;
 mod step;
 
-mod asked;
+mod tool_requests;
 
 mod choose;
 mod delay;
@@ -21,15 +21,19 @@ mod topology;
 mod watchdog;
 
 pub mod agent;
-pub mod shell;
+pub mod driver;
 
-pub use asked::NAME;
 pub use machine::Machine;
 pub use operation::{A_HUMAN, WATCHDOG_AGENT};
 pub use slot::AGENT as SBD_AGENT;
 pub use step::Now;
-pub use vocab::{
+pub use tool_requests::NAME;
+pub use types::{
     Action, AgentRun, Answer, AskId, Capability, Command, Delay, Device, DeviceCall, DeviceVerb,
     Effect, Event, Failure, Features, Level, LevelTarget, Life, Message, Notice, OpId, Outcome,
     PeerRun, Query, Question, Record, Reply, Request, RunId, State, Target, Ticket,
 };
+
+// Released library paths.
+#[doc(hidden)]
+pub use driver as shell;

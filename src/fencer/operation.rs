@@ -13,7 +13,7 @@ use crate::terms::{NodeName, RscId};
 use super::choose::{Answers, Choice, capability};
 use super::step::{Now, Out};
 use super::topology::{self, Step};
-use super::vocab::{
+use super::types::{
     Action, Answer, AskId, Delay, Failure, Life, Message, Notice, OpId, Outcome, PeerRun, Query,
     Record, Request, State,
 };
@@ -545,7 +545,7 @@ impl Operation {
         }
     }
 
-    fn choose(&self, device: Option<&RscId>) -> Option<(NodeName, super::vocab::Capability)> {
+    fn choose(&self, device: Option<&RscId>) -> Option<(NodeName, super::types::Capability)> {
         self.choice(self.request.action).next(device)
     }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use uuid::Uuid;
 
-use super::vocab::{AgentRun, Target};
+use super::types::{AgentRun, Target};
 use crate::sbd;
 use crate::terms::Disks;
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use crate::clock::Mono;
 use crate::terms::NodeName;
 
-use super::vocab::{AskId, Effect, Message};
+use super::types::{AskId, Effect, Message};
 
 /// Time and chance as the shell brings them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

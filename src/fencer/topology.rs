@@ -6,7 +6,7 @@ use regex::RegexBuilder;
 
 use crate::terms::{NodeName, RscId};
 
-use super::vocab::{Action, Capability, Level, LevelTarget};
+use super::types::{Action, Capability, Level, LevelTarget};
 
 /// Attributes of nodes, for levels that choose by one.
 pub(super) type NodeAttributes = BTreeMap<NodeName, BTreeMap<String, String>>;

@@ -1,13 +1,13 @@
 //! Shared file helpers: atomic replacement and checksummed records.
 
-mod sealed;
+mod checksum;
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-pub use sealed::{SEAL, seal, unseal};
+pub use checksum::{SEAL, seal, unseal};
 
 /// Replaces a file atomically: readers see the old or the new content, even after a power failure.
 /// The file is readable only by this user. Blocks on the disk, so it must not be called from an

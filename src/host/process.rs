@@ -8,21 +8,21 @@
 //! not at EOF.
 
 mod control_group;
-mod holder;
+pub mod fifo;
 mod launcher;
-mod leftovers;
-pub mod names;
-pub mod pipe;
+pub mod nss;
+mod orphans;
+mod port_owner;
 mod priority;
 pub mod secrets;
 mod streams;
 mod usage;
 
 pub use control_group::ControlGroup;
-pub use holder::cannot_listen;
 #[doc(hidden)]
 pub use launcher::launch_if_called;
-pub use leftovers::{Marked, kill_leftovers, kill_marked};
+pub use orphans::{Marked, kill_leftovers, kill_marked};
+pub use port_owner::cannot_listen;
 pub use priority::favour_this_thread;
 pub use streams::Captured;
 pub use usage::Usage;
@@ -39,7 +39,7 @@ use rustix::process::{Pid, Signal};
 use tokio::process::Child;
 use tokio::time::Instant;
 
-use leftovers::Registered;
+use orphans::Registered;
 use streams::{Input, Stream};
 
 /// A program to run and its limits.
@@ -374,7 +374,11 @@ fn apart(program: &Path, args: &[&OsStr], silent: bool) -> io::Result<u32> {
 
 // Released library paths.
 #[doc(hidden)]
-pub use leftovers::kill_marked_now;
+pub use fifo as pipe;
+#[doc(hidden)]
+pub use nss as names;
+#[doc(hidden)]
+pub use orphans::kill_marked_now;
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@
 //!
 //! A node that is alone has its own document, the overlay: writes go there, and changes come from there.
 
-mod carry;
+mod dispatch;
 mod lease;
 mod takeover;
 
@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::authority::Knowledge;
 use super::stop_rules::LocalResources;
-use super::vocab::{Effect, Event, Member, Now, Settings};
-use super::{devices, words};
+use super::types::{Effect, Event, Member, Now, Settings};
+use super::{convert, devices};
 use crate::attributes;
 use crate::cib::{self, Cib, Command};
 use crate::clock::Mono;
@@ -389,9 +389,9 @@ impl Machine {
             effects.push(Effect::Abandon);
             self.alone = true;
             let me = self.settings.me;
-            let belonged = words::belongs(&now.cib, me, self.knowledge.life);
+            let belonged = convert::belongs(&now.cib, me, self.knowledge.life);
             let may_keep = now.presence.may_keep && belonged;
-            self.cib = words::alone(&now.cib, me, may_keep);
+            self.cib = convert::alone(&now.cib, me, may_keep);
             if self.knowledge.leaving_alone {
                 self.cib = coordinator::stopping(&self.cib);
             }
@@ -420,10 +420,10 @@ impl Machine {
                 effects.push(Effect::Coordinator(pledged));
             }
             for (id, startup) in &now.presence.startups {
-                effects.push(Effect::Coordinator(words::started(*id, *startup)));
+                effects.push(Effect::Coordinator(convert::started(*id, *startup)));
             }
-            for (id, state) in words::everybody(self.settings.me, &now.presence) {
-                let peer = coordinator::Event::Peer(id, words::peer(state));
+            for (id, state) in convert::everybody(self.settings.me, &now.presence) {
+                let peer = coordinator::Event::Peer(id, convert::peer(state));
                 effects.push(Effect::Coordinator(peer));
             }
             self.tell_fencer_peers(now, effects);
@@ -472,9 +472,9 @@ impl Machine {
 
 /// How a fencing ended that was asked for here: for raft, or for the coordinator.
 fn fenced(request: &fencer::Request, outcome: fencer::Outcome, effects: &mut Vec<Effect>) {
-    if let Some((number, result, human)) = super::survivor::ended(request, &outcome) {
+    if let Some((number, result, human)) = super::two_node::ended(request, &outcome) {
         effects.push(Effect::PeerFenced(number, result, human));
-    } else if let Some(event) = words::fenced(request, outcome) {
+    } else if let Some(event) = convert::fenced(request, outcome) {
         effects.push(Effect::Coordinator(event));
     }
 }
@@ -483,7 +483,7 @@ fn fenced(request: &fencer::Request, outcome: fencer::Outcome, effects: &mut Vec
 fn fencing_ended(record: fencer::Record, effects: &mut Vec<Effect>) {
     if record.state == fencer::State::Done
         && record.action.kills()
-        && record.client != words::COORDINATOR
+        && record.client != convert::COORDINATOR
     {
         let by = record.delegate.unwrap_or_else(|| "a fence device".into());
         let target = record.target;

@@ -4,20 +4,20 @@
 //! Leaves: events for these machines, limits for the guard, writes, orders for other nodes.
 //! May touch: nothing; `daemon::route` carries out what it wants.
 
-mod vocab;
+mod types;
 
 mod authority;
 mod claims;
 mod machine;
 
+pub(crate) mod convert;
 pub(crate) mod devices;
 pub(crate) mod reports;
 pub(crate) mod stop_plan;
 pub(crate) mod stop_rules;
-pub(crate) mod survivor;
-pub(crate) mod words;
+pub(crate) mod two_node;
 
 pub(crate) use claims::guarded_targets;
 pub use machine::Machine;
 pub(crate) use machine::loss_timeout_ms;
-pub use vocab::{Effect, Event, Lease, Member, Now, Settings};
+pub use types::{Effect, Event, Lease, Member, Now, Settings};

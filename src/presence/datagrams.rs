@@ -16,9 +16,9 @@ use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
-use super::forms::{Answered, Asked, Form};
-use super::shell::Tls;
-use super::vocab::Event;
+use super::codec::{Answered, Asked, Form};
+use super::driver::Tls;
+use super::types::Event;
 use crate::terms::NodeId;
 
 /// A session outlives its connection by more than the longest lease.

@@ -12,10 +12,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use super::codec::{Answered, Asked, receive, send};
 use super::datagrams::{self, Accepted, Client, Secret};
-use super::forms::{Answered, Asked, receive, send};
-use super::shell::Tls;
-use super::vocab::Event;
+use super::driver::Tls;
+use super::types::Event;
 use crate::process::cannot_listen;
 use crate::terms::NodeId;
 

@@ -1,5 +1,5 @@
 //! Who is there, and who may run on. From the second level of the cluster's language on the voters promise leases by
-//! themselves (`promise/`, used in `machine/promised.rs`). Before, and with nodes of older releases, who leads grants them:
+//! themselves (`promise/`, used in `machine/voter_leases.rs`). Before, and with nodes of older releases, who leads grants them:
 //!
 //! The lease, as told to a colleague: every lease in the cluster hangs on one moment, the last one at
 //! which the leader *knows* that a majority of voters still followed it. A node asks; the leader
@@ -17,10 +17,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::lives::Lives;
-use super::promise::{Holder, Judge, Lengths, Note, Notes, Roll, Voter, of_majority};
+use super::incarnations::Lives;
+use super::quorum_lease::{Holder, Judge, Lengths, Note, Notes, Roll, Voter, of_majority};
 use super::timing::Timing;
-use super::vocab::{Effect, Event, Grant, PeerState, Renewal, Startup, View};
+use super::types::{Effect, Event, Grant, PeerState, Renewal, Startup, View};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, Pledge, Term};
@@ -733,10 +733,10 @@ fn majority_moment(
 }
 
 mod detector;
-mod promised;
+mod voter_leases;
 
-pub use promised::PROMISES;
-use promised::{Promised, tell_level};
+pub use voter_leases::PROMISES;
+use voter_leases::{Promised, tell_level};
 
 #[cfg(test)]
 mod tests;

@@ -3,23 +3,23 @@
 //! Leaves: `Effect::LeaseHeld` and `LeaseLost` for this node; on the leader what it knows of each peer.
 //! May touch: nothing in the machine; `shell` owns a thread, and `links` listeners and connections of its own.
 
+mod codec;
 mod datagrams;
-mod forms;
-mod knock;
+mod driver;
+mod incarnations;
+mod lease_store;
 mod links;
-mod lives;
 mod machine;
-mod notebook;
 mod paths;
-mod promise;
-mod shell;
+mod quorum_lease;
+mod tcp_probe;
 mod timing;
-mod vocab;
+mod types;
 
+pub use driver::{Handle, OVERLAP_MS, Settings, Tls, spawn};
+pub use lease_store::Notebook;
 pub use machine::{Machine, PROMISES};
-pub use notebook::Notebook;
-pub use promise::{LONGEST_LEASE_MS, Note, Roll};
-pub use shell::{Handle, OVERLAP_MS, Settings, Tls, spawn};
+pub use quorum_lease::{LONGEST_LEASE_MS, Note, Roll};
 pub use timing::Timing;
-pub(crate) use vocab::Startup;
-pub use vocab::{Answer, Effect, Event, Grant, PeerState, Question, Refusal, Renewal, View, Word};
+pub(crate) use types::Startup;
+pub use types::{Answer, Effect, Event, Grant, PeerState, Question, Refusal, Renewal, View, Word};

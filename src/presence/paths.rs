@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::forms::Asked;
+use super::codec::Asked;
+use super::driver::{OVERLAP_MS, Tls};
 use super::links;
-use super::shell::{OVERLAP_MS, Tls};
 use super::timing::Timing;
-use super::vocab::Event;
+use super::types::Event;
 use crate::clock::Mono;
 use crate::terms::NodeId;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-use super::vocab::Member;
+use super::types::Member;
 use crate::terms::NodeId;
 
 /// Maximum number of addresses per node; more than any real cluster needs.
@@ -62,7 +62,7 @@ fn collide(one: &SocketAddr, other: &SocketAddr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::vocab::MemberRole;
+    use super::super::types::MemberRole;
     use super::*;
 
     fn addresses(text: &str) -> Vec<SocketAddr> {

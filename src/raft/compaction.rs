@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::handle::{Inner, Raft};
-use super::vocab::Error;
+use super::types::Error;
 
 /// A snapshot is taken once the entries after the last one exceed this size. The same amount is
 /// kept from before it, for followers that lag.
@@ -58,7 +58,8 @@ impl Inner {
         let stopped = |e: openraft::error::Fatal<_>| Error::Stopped(e.to_string());
         let (core, applied) = (self.core(), self.state.borrow().index);
         let mut metrics = core.metrics();
-        let covers = |now: &super::types::Metrics| now.snapshot.map_or(0, |id| id.index) >= applied;
+        let covers =
+            |now: &super::type_config::Metrics| now.snapshot.map_or(0, |id| id.index) >= applied;
         let snapshot = async {
             while !covers(&metrics.borrow()) {
                 core.trigger().snapshot().await.map_err(stopped)?;

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use super::state::State;
-use super::vocab::{AuthorityRecord, KeyChange};
+use super::types::{AuthorityRecord, KeyChange};
 use crate::terms::{CrmExit, NodeId};
 
 impl State {
@@ -107,7 +107,7 @@ fn add(
 
 #[cfg(test)]
 mod tests {
-    use super::super::vocab::{Member, MemberRole};
+    use super::super::types::{Member, MemberRole};
     use super::*;
 
     fn cluster(members: u32) -> State {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::vocab::{Answer, ClientWrite, Outcome};
+use super::types::{Answer, ClientWrite, Outcome};
 use crate::cib;
 use crate::terms::CrmExit;
 use crate::xml::{Element, write::compact};

@@ -9,7 +9,7 @@
 //! election needs a majority of the new voters. Those majorities intersect without this node.
 
 use super::handle::Inner;
-use super::types::{LogId, Membership};
+use super::type_config::{LogId, Membership};
 use crate::terms::NodeId;
 
 impl Inner {

@@ -11,8 +11,8 @@ use std::sync::atomic::Ordering;
 
 use super::handle::{Config, Inner};
 use super::two_node::Phase;
-use super::types::{LogId, Vote, term_of};
-use super::vocab::Error;
+use super::type_config::{LogId, Vote, term_of};
+use super::types::Error;
 
 /// The marker in the data directory: the incarnation that it applies to, then the reason.
 const MARKER: &str = "raft.diverged";

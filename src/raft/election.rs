@@ -8,7 +8,7 @@
 
 use crate::clock::Mono;
 
-use super::vocab::Timing;
+use super::types::Timing;
 
 /// Number of elections before backoff starts: enough for a failed leader and its successor.
 const FREE: u64 = 3;

@@ -14,17 +14,17 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
-use super::cores::Cores;
+use super::codec::Form;
+use super::instance::Cores;
+use super::level_upgrade::{self, Spoken};
 use super::log::Log;
 use super::machine::Machine;
 use super::network::{Acks, Lines, Message, Reply, ask, decode, encode};
-use super::numbered::Form;
-use super::raise::{self, Spoken};
 use super::state::State;
 use super::store::{Identity, Store};
-use super::survivor::TwoNode;
-use super::types::{Core, Request};
-use super::vocab::{
+use super::two_node_driver::TwoNode;
+use super::type_config::{Core, Request};
+use super::types::{
     Answer, Change, ClientWrite, ClusterChange, Error, Leadership, Level, Timing, Transport,
     TransportError,
 };
@@ -201,14 +201,14 @@ impl Raft {
         let raft = Self { inner };
         raft.inner.tell_members();
         raft.inner.reseat();
-        tokio::spawn(super::survivor::run(Arc::clone(&raft.inner), todo));
+        tokio::spawn(super::two_node_driver::run(Arc::clone(&raft.inner), todo));
         tokio::spawn(Arc::clone(&raft.inner).batcher(queue));
-        tokio::spawn(super::drive::run(Arc::clone(&raft.inner)));
-        tokio::spawn(super::drive::end_with_the_disk(Arc::clone(&raft.inner)));
-        tokio::spawn(super::drive::name_a_hanging_disk(Arc::clone(&raft.inner)));
-        tokio::spawn(super::drive::keep_members(Arc::clone(&raft.inner)));
+        tokio::spawn(super::tasks::run(Arc::clone(&raft.inner)));
+        tokio::spawn(super::tasks::end_with_the_disk(Arc::clone(&raft.inner)));
+        tokio::spawn(super::tasks::name_a_hanging_disk(Arc::clone(&raft.inner)));
+        tokio::spawn(super::tasks::keep_members(Arc::clone(&raft.inner)));
         tokio::spawn(super::compaction::run(Arc::clone(&raft.inner)));
-        tokio::spawn(raise::keep(Arc::clone(&raft.inner)));
+        tokio::spawn(level_upgrade::keep(Arc::clone(&raft.inner)));
         Ok(raft)
     }
 
@@ -412,7 +412,7 @@ impl Raft {
         let metrics = self.inner.core().metrics().borrow().clone();
         let stored = &metrics.membership_config;
         let place = stored.log_id().as_ref();
-        let place = place.map_or((0, 0), |id| (super::types::term_of(id), id.index));
+        let place = place.map_or((0, 0), |id| (super::type_config::term_of(id), id.index));
         (stored.membership().get_joint_config().clone(), place)
     }
 
@@ -672,7 +672,7 @@ impl Inner {
         raw: &[u8],
         size: usize,
     ) -> Reply {
-        let claims = |vote: &super::types::Vote| vote.leader_id.voted_for == Some(from);
+        let claims = |vote: &super::type_config::Vote| vote.leader_id.voted_for == Some(from);
         if !self.two_node.open() && !matches!(message, Message::Hello(_) | Message::Speaks(_)) {
             return Reply::Refused(format!(
                 "node {} is waiting for its peer and rejects Raft messages until then",

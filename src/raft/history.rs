@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::touched::Touched;
+use super::changed_objects::Touched;
 
 /// Maximum number of changes in the history.
 const ENTRIES: usize = 500;

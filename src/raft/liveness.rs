@@ -7,11 +7,11 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::codec::Form;
 use super::handle::Raft;
 use super::network::{Message, ask};
-use super::numbered::Form;
 use super::state::State;
-use super::vocab::{Error, Level};
+use super::types::{Error, Level};
 use crate::terms::NodeId;
 
 /// A member that does not respond within this time counts as down.

@@ -12,12 +12,12 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use super::codec::Form;
 use super::disk::Disk;
-use super::numbered::Form;
 use super::store::{Contents, Store, Write};
 use super::two_node::{Record, next_term};
-use super::types::{Entry, LogId, StorageError, TypeConfig, Vote, seats};
-use super::vocab::Error;
+use super::type_config::{Entry, LogId, StorageError, TypeConfig, Vote, seats};
+use super::types::Error;
 use crate::terms::NodeId;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{

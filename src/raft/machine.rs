@@ -14,10 +14,10 @@ use super::log::io;
 use super::snapshot::{self, Unreadable};
 use super::state::{self, State};
 use super::store::{Contents, Store, Write};
-use super::types::{
+use super::type_config::{
     Entry, LogId, Response, SnapshotMeta, StorageError, StoredMembership, TypeConfig, term_of,
 };
-use super::vocab::{Change, Error, Level};
+use super::types::{Change, Error, Level};
 use crate::terms::Term;
 
 /// Number of changes that a subscriber may lag behind before it must reread the whole state.

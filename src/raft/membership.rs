@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::{ChangeMembers, EmptyNode};
 
-use super::types::{Core, Metrics};
-use super::vocab::Member;
+use super::type_config::{Core, Metrics};
+use super::types::Member;
 use crate::terms::NodeId;
 
 /// Maximum lag, in entries, at which a learner may be promoted to voter.
@@ -99,7 +99,7 @@ pub(crate) async fn take(core: &Core, step: Step) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::vocab::MemberRole;
+    use super::super::types::MemberRole;
     use super::*;
 
     fn members(text: &str) -> BTreeMap<NodeId, Member> {

@@ -6,59 +6,59 @@
 //! Side effects: the data directory (redb, fsync), the clock; the network only through `Transport`.
 
 mod addresses;
+mod changed_objects;
+mod cluster_level;
+mod codec;
 mod compaction;
-mod cores;
+mod confirmed_commit;
 mod credentials;
 mod dedup;
 mod demotion;
 mod disk;
 mod divergence;
-mod drive;
+mod dry_run;
 mod election;
-mod foresee;
 mod handle;
 mod history;
-mod level;
+mod instance;
+mod level_upgrade;
 mod liveness;
 mod log;
 mod machine;
 mod membership;
 mod network;
-mod numbered;
-mod order;
 mod ownership;
-mod raise;
 mod records;
 mod snapshot;
-mod spare;
 mod state;
 mod store;
-mod survivor;
-mod touched;
-mod trial;
+mod tasks;
 pub(crate) mod two_node;
+mod two_node_driver;
+mod type_config;
 mod types;
-mod vocab;
+mod voter_replacement;
+mod write_order;
 
 #[cfg(test)]
 mod tests;
 
 pub use addresses::usable;
+pub use changed_objects::{How, Touched};
+pub use cluster_level::LevelPicture;
+pub use confirmed_commit::Trial;
 pub use handle::{Changes, Config, Raft};
 pub use history::{History, HistoryEntry};
-pub use level::LevelPicture;
 pub(crate) use ownership::EXECUTORS;
-pub use spare::{Seen, spare};
 pub use state::State;
 #[cfg(test)]
 pub(crate) use state::apply_for_tests;
 pub use store::{Identity, Store};
-pub use survivor::{Loss, Want};
-pub use touched::{How, Touched};
-pub use trial::Trial;
 pub use two_node::{Phase as TwoNodePhase, Picture as TwoNodePicture};
-pub use vocab::{
+pub use two_node_driver::{Loss, Want};
+pub use types::{
     Answer, AuthorityRecord, Body, Change, ClientWrite, ClusterChange, Credential, Error,
     KeyChange, Leadership, Level, Member, MemberRole, Outcome, Timing, TokenRecord, Transport,
     TransportError,
 };
+pub use voter_replacement::{Seen, spare};

@@ -21,11 +21,11 @@ use openraft::{AnyError, EmptyNode, OptionalSend};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::task::JoinHandle;
 
+use super::codec::{self, Form, Numbered};
 use super::log::Log;
-use super::numbered::{self, Form, Numbered};
 use super::two_node::Hello;
-use super::types::{LogId, SnapshotMeta, TypeConfig, Vote};
-use super::vocab::{Answer, ClientWrite, Level, Transport, TransportError};
+use super::type_config::{LogId, SnapshotMeta, TypeConfig, Vote};
+use super::types::{Answer, ClientWrite, Level, Transport, TransportError};
 use crate::clock::Mono;
 use crate::terms::NodeId;
 
@@ -117,7 +117,7 @@ where
     }
     let (length, rest) = self::length(rest)?;
     let (content, raw) = split(rest, length)?;
-    Ok((numbered::decode(content)?, raw, Form::Numbered))
+    Ok((codec::decode(content)?, raw, Form::Numbered))
 }
 
 fn length(bytes: &[u8]) -> Result<(u32, &[u8]), String> {

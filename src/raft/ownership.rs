@@ -5,7 +5,7 @@
 //! an XPath or a patch depends on the state at that point of the log.
 
 use super::state::State;
-use super::vocab::{Body, ClientWrite, Level};
+use super::types::{Body, ClientWrite, Level};
 use crate::cib::Cib;
 use crate::terms::NodeId;
 use crate::xml::Element;
@@ -57,7 +57,7 @@ mod tests {
 
     use super::super::dedup::Dedup;
     use super::super::state::apply;
-    use super::super::vocab::{ClientWrite, ClusterChange, Member, MemberRole};
+    use super::super::types::{ClientWrite, ClusterChange, Member, MemberRole};
     use super::*;
     use crate::cib::{Command, Op, Target, patch};
     use crate::terms::{CrmExit, Term};

@@ -14,11 +14,11 @@ use rustix::fs::{Advice, fadvise};
 use rustix::io::Errno;
 use serde::de::DeserializeOwned;
 
-use super::numbered::{self, Form, Numbered};
+use super::codec::{self, Form, Numbered};
 use super::store::{Contents, Identity, Write, damaged, disk};
 use super::two_node::Record;
-use super::types::{Entry, LogId, SnapshotMeta, Vote, seats};
-use super::vocab::Error;
+use super::type_config::{Entry, LogId, SnapshotMeta, Vote, seats};
+use super::types::Error;
 use crate::files::{seal, unseal};
 
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
@@ -123,7 +123,7 @@ fn raised(
 ) -> Result<Vec<(&'static str, Vec<u8>)>, redb::Error> {
     type Rewrite = fn(&[u8]) -> Result<Vec<u8>, String>;
     fn rewrite<T: DeserializeOwned + Numbered>(content: &[u8]) -> Result<Vec<u8>, String> {
-        numbered::read::<T>(content).map(|value| numbered::encode(&value))
+        codec::read::<T>(content).map(|value| codec::encode(&value))
     }
     let records: [(&'static str, Rewrite); 6] = [
         ("identity", rewrite::<Identity>),
@@ -133,7 +133,7 @@ fn raised(
         ("snapshot", rewrite::<(SnapshotMeta, usize)>),
         ("peer-dead", rewrite::<Record>),
     ];
-    let mut anew = vec![("head", numbered::head(Form::Numbered.format()))];
+    let mut anew = vec![("head", codec::head(Form::Numbered.format()))];
     for (name, rewrite) in records {
         let Some(value) = meta.get(name)? else {
             continue;
@@ -267,7 +267,7 @@ fn form(path: &Path, db: &Database) -> Result<Form, Error> {
     let Some(head) = table.get("head").map_err(|e| fail(e.into()))? else {
         return Ok(Form::Json);
     };
-    let content = unseal("head", head.value()).and_then(numbered::format_of);
+    let content = unseal("head", head.value()).and_then(codec::format_of);
     let format = content.map_err(|detail| damaged(path, "record `head`", &detail))?;
     Form::of(format).ok_or_else(|| {
         let known = Form::Numbered.format();
@@ -285,7 +285,7 @@ fn field<T: DeserializeOwned + Numbered>(
     name: &str,
 ) -> Result<Option<T>, Error> {
     meta.get(name)
-        .map(|content| numbered::read(content))
+        .map(|content| codec::read(content))
         .transpose()
         .map_err(|why| newer(path, &format!("record `{name}`"), &why))
 }
@@ -294,7 +294,7 @@ fn field<T: DeserializeOwned + Numbered>(
 pub(super) fn entry(path: &Path, index: u64, sealed: &[u8]) -> Result<Entry, Error> {
     let name = place(index);
     let content = unseal(&name, sealed).map_err(|detail| damaged(path, &name, &detail))?;
-    let entry: Entry = numbered::read(content).map_err(|why| newer(path, &name, &why))?;
+    let entry: Entry = codec::read(content).map_err(|why| newer(path, &name, &why))?;
     if entry.log_id.index != index {
         let detail = format!("it contains entry {} instead", entry.log_id.index);
         return Err(damaged(path, &name, &detail));
@@ -389,7 +389,7 @@ pub(super) fn cut_without_snapshot(dir: &Path, index: u64) {
 #[cfg(test)]
 pub(super) fn raise_beyond(dir: &Path) {
     put_for_tests(dir, "identity", b"something else");
-    put_for_tests(dir, "head", &numbered::head(9));
+    put_for_tests(dir, "head", &codec::head(9));
 }
 
 #[cfg(test)]

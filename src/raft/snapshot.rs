@@ -9,12 +9,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::codec;
+use super::confirmed_commit::Trial;
 use super::dedup::Dedup;
 use super::history::History;
-use super::numbered;
 use super::state::State;
-use super::trial::Trial;
-use super::vocab::{AuthorityRecord, Credential, Level, Member, TokenRecord};
+use super::types::{AuthorityRecord, Credential, Level, Member, TokenRecord};
 use crate::cib::Cib;
 use crate::files::{seal, unseal};
 use crate::terms::{NodeId, Term};
@@ -83,7 +83,7 @@ pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
         level: state.level(),
     };
     let content = match numbered {
-        true => numbered::encode(&saved),
+        true => codec::encode(&saved),
         false => serde_json::to_vec(&saved).expect("our own types have no map with odd keys"),
     };
     seal("snapshot", &content)
@@ -101,11 +101,11 @@ fn content(bytes: &[u8]) -> Result<(&[u8], u32), Unreadable> {
         format: u32,
     }
     let content = unseal("snapshot", bytes).map_err(Unreadable::Damaged)?;
-    let format = match numbered::is_json(content) {
+    let format = match codec::is_json(content) {
         true => serde_json::from_slice(content)
             .map(|head: Head| head.format)
             .map_err(|e| e.to_string()),
-        false => numbered::format_of(content),
+        false => codec::format_of(content),
     };
     let format = format.map_err(Unreadable::Newer)?;
     if format > FORMAT {
@@ -121,7 +121,7 @@ pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), Unreadable> {
     // The digest matches, so anything that fails to decode comes from a newer release.
     let saved: Saved = match format {
         1 => serde_json::from_slice(content).map_err(|e| Unreadable::Newer(e.to_string()))?,
-        _ => numbered::decode(content).map_err(Unreadable::Newer)?,
+        _ => codec::decode(content).map_err(Unreadable::Newer)?,
     };
     if saved.level > Level::OURS {
         let why = format!(
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn newer_snapshot_is_reported_as_newer() {
         let json = br#"{"format": 7, "cib": ["another", "layout"]}"#;
-        let mut message = numbered::head(7);
+        let mut message = codec::head(7);
         // Field 3 with a number instead of a string.
         message.extend([0x18, 5]);
         for content in [&json[..], &message] {

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::addresses;
+use super::changed_objects::Touched;
+use super::cluster_level;
+use super::confirmed_commit::{Trial, WITHIN_S};
 use super::credentials;
 use super::dedup::Dedup;
 use super::history::{History, HistoryEntry};
-use super::level;
 use super::ownership;
-use super::touched::Touched;
-use super::trial::{Trial, WITHIN_S};
 use super::two_node::permitted;
-use super::vocab::{
+use super::types::{
     Answer, AuthorityRecord, Body, Change, ClientWrite, ClusterChange, Credential, Level, Member,
     MemberRole, Outcome, TokenRecord,
 };
@@ -168,7 +168,7 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
             addresses,
             key,
             speaks,
-        } => match level::admit(state, *speaks) {
+        } => match cluster_level::admit(state, *speaks) {
             Ok(()) => join(state, hash, *now_s, name, addresses, key),
             Err((exit, why)) => refuse(exit, why),
         },
@@ -215,7 +215,8 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
             origin,
             now_s,
         } => end_trial(state, *number, *keep, origin, *now_s),
-        ClusterChange::Raise { level, speaks } => match level::raise(state, *level, speaks) {
+        ClusterChange::Raise { level, speaks } => match cluster_level::raise(state, *level, speaks)
+        {
             Ok(()) => done(),
             Err((exit, why)) => refuse(exit, why),
         },

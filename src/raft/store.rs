@@ -20,12 +20,12 @@ use redb::{Database, ReadableDatabase};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::numbered::Form;
-use super::order::Order;
+use super::codec::Form;
 use super::records::{self, Commit, Loaded};
 use super::two_node::Record;
-use super::types::{Entry, LogId, SnapshotMeta, Vote};
-use super::vocab::Error;
+use super::type_config::{Entry, LogId, SnapshotMeta, Vote};
+use super::types::Error;
+use super::write_order::Order;
 use crate::clock;
 use crate::counts;
 use crate::files::{SEAL, seal, unseal};

@@ -2,7 +2,7 @@
 //! clusters of three on a simulated network.
 
 mod cluster;
-mod damage;
+mod corruption;
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::log::Log;
 use super::machine::Machine;
 use super::store::{Identity, Store};
-use super::types::{StorageError, TypeConfig, Vote};
+use super::type_config::{StorageError, TypeConfig, Vote};
 use crate::terms::NodeId;
 
 pub(super) fn identity(node: u32) -> Identity {

@@ -1,68 +1,583 @@
-//! Type configuration for openraft. These types are private to this module.
+//! Public types of the Raft module. openraft's own types stay in `type_config.rs` and do not appear here.
 
-use std::io::Cursor;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
 
-use openraft::EmptyNode;
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
-use super::vocab::{Answer, Body, ClientWrite, ClusterChange, Level};
-use crate::terms::NodeId;
+use crate::cib::{self, Cib, Command, Patch};
+use crate::terms::{CrmExit, NodeId, NodeName, Term};
+use crate::xml::Element;
 
-/// Payload of one log entry: the writes that were queued when the leader proposed it.
+/// A client's write. A retry with the same `client` and `seq` gets the same response and is not
+/// applied again.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Request(pub(crate) Vec<ClientWrite>);
+pub struct ClientWrite {
+    /// Client id, chosen at random once per client process.
+    pub client: Uuid,
+    /// Sequence number of this client's writes, starting at 1.
+    pub seq: u64,
+    /// The only term in which the write is valid, if any. In any other term it is rejected, however
+    /// late it arrives.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub term: Option<Term>,
+    /// The content of the write.
+    pub body: Body,
+}
 
-impl Request {
-    /// Returns the level to which this entry raises the cluster, if this release does not support
-    /// it.
-    pub(crate) fn beyond_us(&self) -> Option<Level> {
-        self.0.iter().find_map(|write| match &write.body {
-            Body::Cluster(ClusterChange::Raise { level, .. }) => {
-                Some(*level).filter(|level| *level > Level::OURS)
-            }
-            _ => None,
+impl ClientWrite {
+    /// Creates a CIB write.
+    pub fn cib(client: Uuid, seq: u64, command: Command) -> Self {
+        Self::new(client, seq, Body::Cib(Box::new(command)))
+    }
+
+    /// Creates a cluster change.
+    pub fn cluster(client: Uuid, seq: u64, change: ClusterChange) -> Self {
+        Self::new(client, seq, Body::Cluster(change))
+    }
+
+    fn new(client: Uuid, seq: u64, body: Body) -> Self {
+        Self {
+            client,
+            seq,
+            term: None,
+            body,
+        }
+    }
+
+    /// Restricts the write to one term.
+    pub fn in_term(self, term: Term) -> Self {
+        Self {
+            term: Some(term),
+            ..self
+        }
+    }
+}
+
+/// The content of a write.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Body {
+    /// A CIB command.
+    Cib(Box<Command>),
+    /// A change to the cluster state outside the CIB.
+    Cluster(ClusterChange),
+}
+
+/// A change to the replicated state outside the CIB. Raft's own membership follows `members`, not
+/// the other way round.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum ClusterChange {
+    /// Bootstraps a new cluster; always its first write.
+    Found {
+        /// The cluster's display name.
+        name: String,
+        /// The cluster's UUID, used in certificates and data directories.
+        uuid: Uuid,
+        /// The bootstrapping node.
+        member: Member,
+        /// Unix time on that node, in seconds.
+        now_s: i64,
+    },
+    /// Records a newly issued join token.
+    AddToken(TokenRecord),
+    /// Revokes an unused token.
+    DropToken {
+        /// Hash of the token's secret.
+        hash: String,
+    },
+    /// Adds a node that presented a join token. The response contains its node id.
+    Join {
+        /// Hash of the presented secret.
+        hash: String,
+        /// Unix time on the node handling the request, compared with the token's expiry.
+        now_s: i64,
+        /// The node's name.
+        name: NodeName,
+        /// The node's listen addresses.
+        addresses: Vec<SocketAddr>,
+        /// SHA-256 of the node's public key. A retry with the same key gets the same response.
+        key: String,
+        /// The highest level that the node supports. Written, and enforced, only if all members
+        /// know this field.
+        #[serde(default, skip_serializing_if = "Level::is_first")]
+        speaks: Level,
+    },
+    /// Enrols a remote node that presented a remote token. It does not become a member and gets no
+    /// id.
+    Enrol {
+        /// Hash of the presented secret.
+        hash: String,
+        /// Unix time on the node handling the request, in seconds.
+        now_s: i64,
+        /// SHA-256 of the node's public key. A retry with the same key gets the same response.
+        key: String,
+    },
+    /// Removes a member. Its id is never reused.
+    Remove {
+        /// The member's id.
+        id: NodeId,
+        /// Unix time on the requesting node, in seconds.
+        now_s: i64,
+    },
+    /// Changes a member's role.
+    SetRole {
+        /// The member's id.
+        id: NodeId,
+        /// The new role.
+        role: MemberRole,
+    },
+    /// Enables or disables two-node mode, in which one of two voters continues alone after fencing
+    /// the other.
+    TwoNode {
+        /// Whether the mode is enabled.
+        on: bool,
+    },
+    /// Changes a member's listen addresses.
+    SetAddresses {
+        /// The member's id.
+        id: NodeId,
+        /// The new addresses, preferred first.
+        addresses: Vec<SocketAddr>,
+    },
+    /// Changes keys, certificates or CAs.
+    Keys(KeyChange),
+    /// Applies a CIB change that is rolled back unless it is confirmed in time.
+    Try {
+        /// The change.
+        command: Box<Command>,
+        /// Confirmation timeout, in seconds from the command's timestamp.
+        within_s: u64,
+    },
+    /// Confirms or rolls back an unconfirmed change.
+    EndTrial {
+        /// The change's number in the history.
+        number: u64,
+        /// True to confirm the change, false to roll it back.
+        keep: bool,
+        /// The requester and their comment.
+        origin: cib::Origin,
+        /// Unix time on the requesting node, in seconds.
+        now_s: i64,
+    },
+    /// Raises the cluster level from this entry on. Never written while any member does not know
+    /// this variant.
+    Raise {
+        /// The new level.
+        level: Level,
+        /// The level that each member reported.
+        speaks: Vec<(NodeId, Level)>,
+    },
+}
+
+/// The response to a write. It is computed when the write is applied, so it is the same on every
+/// node.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Answer {
+    /// Log index of the write.
+    pub index: u64,
+    /// Whether the write was applied or rejected.
+    pub outcome: Outcome,
+}
+
+/// Whether a write was applied or rejected.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Outcome {
+    /// Applied, with the CIB command's output, if any.
+    Done(Option<Element>),
+    /// A member was added.
+    Joined {
+        /// The new member's id.
+        id: NodeId,
+    },
+    /// Rejected by the CIB; nothing changed.
+    Failed(cib::Error),
+    /// Rejected by the cluster; nothing changed.
+    Refused {
+        /// Exit status for command-line tools.
+        exit: CrmExit,
+        /// The object, the cause and the remedy.
+        message: String,
+    },
+}
+
+impl Outcome {
+    /// Returns the exit status for command-line tools.
+    pub fn exit(&self) -> CrmExit {
+        match self {
+            Self::Done(_) | Self::Joined { .. } => CrmExit::OK,
+            Self::Failed(error) => error.exit(),
+            Self::Refused { exit, .. } => *exit,
+        }
+    }
+
+    /// Returns the error message, if the write was rejected.
+    pub fn message(&self) -> Option<String> {
+        match self {
+            Self::Done(_) | Self::Joined { .. } => None,
+            Self::Failed(error) => Some(error.to_string()),
+            Self::Refused { message, .. } => Some(message.clone()),
+        }
+    }
+}
+
+/// A member's role in the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MemberRole {
+    /// Votes, keeps the log, runs resources.
+    Voter,
+    /// Keeps the log and runs resources, but does not vote.
+    Learner,
+    /// Votes and keeps the log, never runs resources.
+    Witness,
+}
+
+impl MemberRole {
+    /// Returns whether this role counts toward quorum.
+    pub fn votes(self) -> bool {
+        self != Self::Learner
+    }
+
+    /// Returns whether this role may run resources.
+    pub fn runs_resources(self) -> bool {
+        self != Self::Witness
+    }
+}
+
+impl std::fmt::Display for MemberRole {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.pad(match self {
+            Self::Voter => "voter",
+            Self::Learner => "learner",
+            Self::Witness => "witness",
         })
     }
 }
 
-/// The responses to an entry's writes, in the same order.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Response(pub(crate) Vec<Answer>);
+impl std::str::FromStr for MemberRole {
+    type Err = String;
 
-openraft::declare_raft_types!(
-    pub(crate) TypeConfig:
-        D = Request,
-        R = Response,
-        NodeId = NodeId,
-        Node = EmptyNode,
-        Entry = openraft::Entry<TypeConfig>,
-        SnapshotData = Cursor<Vec<u8>>,
-);
-
-pub(crate) type Entry = openraft::Entry<TypeConfig>;
-pub(crate) type LogId = openraft::LogId<NodeId>;
-pub(crate) type Vote = openraft::Vote<NodeId>;
-pub(crate) type StorageError = openraft::StorageError<NodeId>;
-pub(crate) type Membership = openraft::Membership<NodeId, EmptyNode>;
-pub(crate) type StoredMembership = openraft::StoredMembership<NodeId, EmptyNode>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<NodeId, EmptyNode>;
-pub(crate) type Metrics = openraft::RaftMetrics<NodeId, EmptyNode>;
-pub(crate) type Core = openraft::Raft<TypeConfig>;
-
-/// Returns the term in which an entry was proposed.
-pub(crate) fn term_of(id: &LogId) -> u64 {
-    id.leader_id.term
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "voter" => Ok(Self::Voter),
+            "learner" => Ok(Self::Learner),
+            "witness" => Ok(Self::Witness),
+            _ => Err(format!(
+                "`{text}` is not a role of a member: use voter, learner or witness"
+            )),
+        }
+    }
 }
 
-/// For a membership entry, returns its index and whether each of its majorities needs a node other
-/// than the leader.
-pub(crate) fn seats(entry: &Entry) -> Option<(u64, bool)> {
-    let openraft::EntryPayload::Membership(membership) = &entry.payload else {
-        return None;
-    };
-    let groups = membership.get_joint_config();
-    Some((
-        entry.log_id.index,
-        groups.iter().any(|group| group.len() > 1),
-    ))
+/// A member of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Member {
+    /// The node id: a small number that is never reused.
+    pub id: NodeId,
+    /// The node name.
+    pub name: NodeName,
+    /// Listen addresses for peers, preferred first.
+    pub addresses: Vec<SocketAddr>,
+    /// The member's role.
+    pub role: MemberRole,
+    /// SHA-256 of the public key with which the member joined.
+    pub key: String,
+}
+
+/// Replicated information about a member's certificate.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Credential {
+    /// Generation of the certificate. All earlier generations are rejected.
+    pub generation: u64,
+    /// SHA-256 of the certificate's public key.
+    pub key: String,
+    /// SHA-256 of the issuer's certificate.
+    pub issuer: String,
+    /// Expiry as Unix time, in seconds.
+    pub until_s: i64,
+    /// The CAs in the member's on-disk trust store.
+    #[serde(default)]
+    pub trusts: BTreeSet<String>,
+}
+
+/// A CA that issues member certificates.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuthorityRecord {
+    /// SHA-256 of the CA certificate.
+    pub fingerprint: String,
+    /// The CA certificate in PEM format.
+    pub pem: String,
+}
+
+/// A change to certificates or CAs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyChange {
+    /// A member now uses this certificate on all its connections.
+    Uses {
+        /// The member's id.
+        id: NodeId,
+        /// Generation of the certificate.
+        generation: u64,
+        /// SHA-256 of the certificate's public key.
+        key: String,
+        /// SHA-256 of the issuer's certificate.
+        issuer: String,
+        /// Expiry as Unix time, in seconds.
+        until_s: i64,
+    },
+    /// A member has persisted these CAs as trusted.
+    Trusts {
+        /// The member's id.
+        id: NodeId,
+        /// SHA-256 of each CA certificate.
+        authorities: BTreeSet<String>,
+    },
+    /// Adds a new CA alongside the current one.
+    AddAuthority {
+        /// The current CA, which is not in the state before the first rotation.
+        present: AuthorityRecord,
+        /// The new CA.
+        new: AuthorityRecord,
+    },
+    /// Removes a CA that is no longer used.
+    DropAuthority {
+        /// SHA-256 of the CA certificate.
+        fingerprint: String,
+    },
+}
+
+/// A cluster level. Each release that changes replicated behaviour increments it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Level(pub u32);
+
+impl Level {
+    /// The level of releases that predate levels, and of clusters that included one.
+    pub const FIRST: Self = Self(1);
+    /// Entries, votes and snapshots are encoded as protobuf, on disk and between nodes.
+    pub const NUMBERED: Self = Self(2);
+    /// The status section holds the ownership record, and leases carry the node's lease-expiry
+    /// policy. The encoding on disk is that of [`Self::NUMBERED`].
+    pub const OWNERSHIP: Self = Self(3);
+    /// The highest level that this release supports.
+    pub const OURS: Self = Self::OWNERSHIP;
+
+    /// Returns whether serialization may omit the level; serde requires a reference.
+    pub(super) fn is_first(&self) -> bool {
+        *self == Self::FIRST
+    }
+}
+
+impl Default for Level {
+    fn default() -> Self {
+        Self::FIRST
+    }
+}
+
+impl std::fmt::Display for Level {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// An issued join token. Only its holder knows the secret itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenRecord {
+    /// SHA-256 of the secret.
+    pub hash: String,
+    /// Expiry as Unix time, in seconds.
+    pub expires_s: i64,
+    /// The role of the node that joins with this token.
+    pub role: MemberRole,
+    /// Once the token is used: the node's key and the id it was assigned.
+    #[serde(default)]
+    pub used: Option<(String, NodeId)>,
+    /// If set, the token is for the remote node of this name and does not add a member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<NodeName>,
+}
+
+/// One applied write, as delivered to subscribers.
+#[derive(Debug, Clone)]
+pub struct Change {
+    /// Log index.
+    pub index: u64,
+    /// The CIB before the write.
+    pub before: Cib,
+    /// The CIB after the write.
+    pub after: Cib,
+    /// The resulting patch; `None` if nothing changed, the write was rejected, or a snapshot
+    /// replaced the state.
+    pub patch: Option<Arc<Patch>>,
+    /// The write; `None` if a snapshot replaced the state.
+    pub write: Option<Arc<ClientWrite>>,
+    /// The write's outcome.
+    pub outcome: Option<Outcome>,
+    /// Whether members were added, removed or changed.
+    pub members_changed: bool,
+}
+
+impl Change {
+    /// Returns whether the whole state was replaced, so that anything derived from earlier changes
+    /// must be recomputed.
+    pub fn is_reset(&self) -> bool {
+        self.write.is_none()
+    }
+}
+
+/// The current leader, as known to this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Leadership {
+    /// The highest term known to this node.
+    pub term: Term,
+    /// The leader of that term, once known.
+    pub leader: Option<NodeId>,
+    /// Whether this node is the leader, confirmed by a majority in this term since the daemon
+    /// started.
+    pub mine: bool,
+}
+
+/// Raft timeouts and intervals.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Timing {
+    /// Interval between the leader's heartbeats.
+    pub heartbeat_ms: u64,
+    /// Leader lease: a voter that heard a leader within this time votes for no other node.
+    pub lease_ms: u64,
+    /// Election timeout: a voter that hears no leader for this long starts a pre-vote.
+    pub election_ms: u64,
+    /// Extra delay for each further voter (by id), so that they do not all campaign at once.
+    pub stagger_ms: u64,
+    /// Time after which a write without a response is reported as having an unknown outcome.
+    pub write_deadline_ms: u64,
+}
+
+impl Default for Timing {
+    fn default() -> Self {
+        Self {
+            heartbeat_ms: 150,
+            lease_ms: 300,
+            election_ms: 360,
+            stagger_ms: 50,
+            write_deadline_ms: 20_000,
+        }
+    }
+}
+
+impl Timing {
+    /// Returns the default timing multiplied by `factor`, for slow networks.
+    pub fn scaled(factor: u64) -> Self {
+        let normal = Self::default();
+        Self {
+            heartbeat_ms: normal.heartbeat_ms * factor,
+            lease_ms: normal.lease_ms * factor,
+            election_ms: normal.election_ms * factor,
+            stagger_ms: normal.stagger_ms * factor,
+            write_deadline_ms: normal.write_deadline_ms,
+        }
+    }
+}
+
+/// Errors of the Raft module.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum Error {
+    /// There is no leader; nothing was written.
+    #[error("no leader within {0} ms: a majority of the voters must be up and connected")]
+    NoLeader(u64),
+    /// The write timed out. It may have been applied, or may still be.
+    #[error("no answer within {0} ms: whether the write takes effect is unknown")]
+    Unknown(u64),
+    /// The write is too large; nothing was written.
+    #[error("the write is too large: {0} bytes, the limit is {1}")]
+    TooLarge(usize, usize),
+    /// This node has no Raft data on disk.
+    #[error("this node has not joined a cluster: run `systole init` or `systole join TOKEN`")]
+    NotJoined,
+    /// The data directory belongs to another node or cluster.
+    #[error("{path} belongs to {found}, but this node is {wanted}; {cure}")]
+    Foreign {
+        /// The file.
+        path: String,
+        /// The identity in the file.
+        found: String,
+        /// The expected identity.
+        wanted: String,
+        /// The remedy.
+        cure: String,
+    },
+    /// Data on disk is corrupt.
+    #[error(
+        "{path}: {record} is damaged ({detail}); remove this node from the cluster, \
+         move its data directory aside and join again"
+    )]
+    Damaged {
+        /// The file.
+        path: String,
+        /// The corrupt record.
+        record: String,
+        /// How the corruption was detected.
+        detail: String,
+    },
+    /// Data on disk is intact, but was written by a newer release.
+    #[error(
+        "{path}: {record} was written by a newer release ({detail}): upgrade this node and keep \
+         its data, which is intact"
+    )]
+    Newer {
+        /// The file.
+        path: String,
+        /// The unreadable record.
+        record: String,
+        /// How that was detected.
+        detail: String,
+    },
+    /// A disk operation failed.
+    #[error("failed to {action} {path}: {detail}")]
+    Disk {
+        /// The operation.
+        action: &'static str,
+        /// The file.
+        path: String,
+        /// The system's error message.
+        detail: String,
+    },
+    /// Raft stopped on a fatal error.
+    #[error("raft has stopped on this node: {0}")]
+    Stopped(String),
+    /// A membership change was rejected.
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// Delivers Raft messages to other nodes. Implemented by `rpc` and by tests.
+#[async_trait::async_trait]
+pub trait Transport: Send + Sync + 'static {
+    /// Delivers a Raft message and returns the reply from the recipient's [`super::Raft::receive`].
+    async fn raft(&self, to: NodeId, message: Vec<u8>) -> Result<Vec<u8>, TransportError>;
+
+    /// Passes the members' addresses to the transport; called after each change.
+    fn members(&self, members: &BTreeMap<NodeId, Member>);
+}
+
+/// Why a message could not be delivered.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum TransportError {
+    /// The message was definitely not delivered.
+    #[error("node {to} cannot be reached: {why}")]
+    Unreachable {
+        /// The recipient.
+        to: NodeId,
+        /// The cause.
+        why: String,
+    },
+    /// The message may have been delivered.
+    #[error("connection to node {to} was lost: {why}")]
+    Lost {
+        /// The recipient.
+        to: NodeId,
+        /// The cause.
+        why: String,
+    },
 }

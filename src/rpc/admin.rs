@@ -18,7 +18,7 @@ use tonic::transport::{Channel, Endpoint, Server, Uri};
 use tonic::{Request, Response, Status};
 
 use super::authorise::Grant;
-use super::behalf::Behalf;
+use super::impersonation::Behalf;
 use super::wire::Frame;
 use super::wire::admin_client::AdminClient;
 use super::wire::admin_server::{Admin, AdminServer};
@@ -26,7 +26,7 @@ use super::{
     AdminAnswer, AdminRequest, AdminService, Caller, ChangeNotice, Error, Listening, MESSAGE_BYTES,
     REQUEST_BYTES, convert,
 };
-use crate::process::names;
+use crate::process::nss;
 use crate::terms::CrmExit;
 
 /// Maximum number of concurrent requests per connection.
@@ -146,9 +146,9 @@ impl Caller {
     /// Looks up a user's name and groups, adding the connection's GID. The UID is trusted; the rest
     /// is only as reliable as the system's user database.
     pub fn known(uid: u32, gid: Option<u32>, admin_group: &str) -> Self {
-        let user = names::User::find(&uid.to_string());
-        let mut groups = user.as_ref().map(names::User::groups).unwrap_or_default();
-        let one_more = gid.and_then(names::group);
+        let user = nss::User::find(&uid.to_string());
+        let mut groups = user.as_ref().map(nss::User::groups).unwrap_or_default();
+        let one_more = gid.and_then(nss::group);
         groups.extend(one_more.filter(|name| !groups.contains(name)));
         let own = uid == nix::unistd::geteuid().as_raw();
         Self {

@@ -3,11 +3,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::checkup::CHECKUP;
-use super::guests::GUESTS;
-use super::inputs::INPUTS;
-use super::measured::METRICS;
-use super::vocab::{AdminRequest, Caller};
+use super::health_report::CHECKUP;
+use super::metrics::METRICS;
+use super::scheduler_inputs::INPUTS;
+use super::types::{AdminRequest, Caller};
+use super::web_auth::GUESTS;
 use crate::attributes;
 use crate::cib::acl::Acl;
 use crate::cib::config::options;

@@ -7,13 +7,13 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::checkup::{CHECKUP, CheckupRequest, NodeReport};
-use super::guests::{GUESTS, GuestAsk, GuestTold, Taken};
-use super::inputs::{INPUTS, InputsAsk, InputsRequest, InputsTold, NodeInputs};
-use super::measured::{METRICS, Measured};
-use super::part::{PART, PartAnswer, PartAsk, PartRequest};
+use super::health_report::{CHECKUP, CheckupRequest, NodeReport};
+use super::metrics::{METRICS, Measured};
+use super::report_part::{PART, PartAnswer, PartAsk, PartRequest};
+use super::scheduler_inputs::{INPUTS, InputsAsk, InputsRequest, InputsTold, NodeInputs};
 use super::secrets::{SECRETS, SecretAsk, SecretTold};
-use super::vocab::{AdminRequest, PeerRequest};
+use super::types::{AdminRequest, PeerRequest};
+use super::web_auth::{GUESTS, GuestAsk, GuestTold, Taken};
 use crate::process::secrets::Secret;
 use crate::{attributes, executor, fencer};
 

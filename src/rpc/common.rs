@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::authorise::Grant;
-use super::code::Code;
+use super::short_token::Code;
 use super::{
     AdminAnswer, AdminRequest, Caller, CertificateNote, ClusterStatus, Error, Keyring, NodeConfig,
     Peers, ShortToken, Token, TrialNote,
@@ -433,7 +433,7 @@ async fn token_with(
     let state = raft.barrier().await?;
     if let Some(name) = &remote {
         super::join::check_name(name)?;
-        super::enrol::check_free(&state, name)?;
+        super::remote_enrollment::check_free(&state, name)?;
     }
     let valid_s = i64::try_from(valid_s.min(TOKEN_S)).expect("a month fits");
     let expires_s = clock::wall_s() + valid_s;

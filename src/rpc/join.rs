@@ -6,12 +6,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::authority::{self, Authority, Issue, NewKey};
-use super::enrol::Enrolled;
+use super::ca::{self, Authority, Issue, NewKey};
 use super::node::{make_dir, read, write};
+use super::remote_enrollment::Enrolled;
 use super::wire::peer_client::PeerClient;
 use super::{ADMIN_GROUP, Error, NodeConfig, Paths, Profile, Token, convert, path};
-use super::{code, tls};
+use super::{short_token, tls};
 use crate::cib::Cib;
 use crate::cib::config::options;
 use crate::clock;
@@ -70,7 +70,7 @@ pub fn init(paths: &Paths, founding: Founding) -> Result<NodeConfig, Error> {
         node,
         incarnation: Uuid::new_v4(),
         founder: true,
-        key: authority::key_of(&key.request)?,
+        key: ca::key_of(&key.request)?,
         name: founding.name,
         role: MemberRole::Voter,
         addresses: founding.addresses,
@@ -163,7 +163,7 @@ pub(super) struct JoinRequest {
 #[serde(untagged)]
 pub(super) enum Wish {
     /// Resolves a short token's code to the rest of the token.
-    Rest(code::Ask),
+    Rest(short_token::Ask),
     Join(JoinRequest),
 }
 
@@ -171,7 +171,7 @@ pub(super) enum Wish {
 #[derive(Serialize, Deserialize)]
 pub(super) enum JoinAnswer {
     Welcome(Box<Welcome>),
-    Told(Box<code::Told>),
+    Told(Box<short_token::Told>),
     Enrolled(Box<Enrolled>),
     Refused { exit: CrmExit, message: String },
 }
@@ -196,7 +196,7 @@ pub(super) struct Welcome {
 pub struct Doorkeeper {
     pub(super) paths: Paths,
     pub(super) cluster: Uuid,
-    tries: code::Tries,
+    tries: short_token::Tries,
     /// This member's timing profile, which new members inherit.
     profile: Profile,
 }
@@ -213,7 +213,7 @@ impl Doorkeeper {
         Ok(signs.then(|| Self {
             paths,
             cluster,
-            tries: code::Tries::default(),
+            tries: short_token::Tries::default(),
             profile,
         }))
     }
@@ -252,7 +252,7 @@ impl Doorkeeper {
         })
     }
 
-    async fn tell(&self, raft: &Raft, ask: &code::Ask) -> Result<code::Told, Error> {
+    async fn tell(&self, raft: &Raft, ask: &short_token::Ask) -> Result<short_token::Told, Error> {
         // The local copy may be stale.
         let state = raft.barrier().await?;
         let (authority, _) = self.authority(&state)?;
@@ -274,7 +274,7 @@ impl Doorkeeper {
     async fn try_admit(&self, raft: &Raft, wanted: JoinRequest) -> Result<Welcome, Error> {
         check_name(&wanted.name)?;
         let request = decode(&wanted.request)?;
-        let key = authority::key_of(&request)?;
+        let key = ca::key_of(&request)?;
         // Check that this member can sign before consuming the token.
         self.authority(&raft.local())?;
         let now_s = clock::wall_s();
@@ -365,7 +365,7 @@ pub(super) fn decode(base64: &str) -> Result<Vec<u8>, Error> {
 pub async fn join(paths: &Paths, joining: Joining) -> Result<NodeConfig, Error> {
     use base64::Engine as _;
     refuse_member(paths)?;
-    super::enrol::refuse_remote(paths)?;
+    super::remote_enrollment::refuse_remote(paths)?;
     check_name(&joining.name)?;
     let token = &joining.token;
     make_dir(&paths.data)?;
@@ -402,7 +402,7 @@ pub async fn join(paths: &Paths, joining: Joining) -> Result<NodeConfig, Error> 
         node: welcome.id,
         incarnation: Uuid::new_v4(),
         founder: false,
-        key: authority::key_of(&key.request)?,
+        key: ca::key_of(&key.request)?,
         name: joining.name,
         role: welcome.role,
         addresses: joining.addresses,

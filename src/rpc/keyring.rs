@@ -15,7 +15,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, ServerConfig, SignatureScheme};
 use uuid::Uuid;
 
-use super::authority::NewKey;
+use super::ca::NewKey;
 use super::tls::{self, Facts, crypto};
 use super::{Authority, Credentials, Error, Issue, NodeConfig, Paths, node};
 use crate::terms::NodeId;

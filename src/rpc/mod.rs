@@ -8,32 +8,32 @@
 mod admin;
 mod authkey;
 mod authorise;
-mod authority;
-mod behalf;
+mod ca;
 mod calls;
-mod checkup;
-mod code;
 mod common;
+mod container_enrollment;
 mod convert;
-mod enrol;
-mod guests;
-mod health;
-mod inputs;
+mod health_report;
+mod impersonation;
 mod join;
 mod keyring;
-mod measured;
-mod newcomer;
+mod metrics;
 mod node;
-mod part;
 mod path;
+mod path_health;
 mod peers;
+mod preauth_limits;
 mod remote;
+mod remote_enrollment;
+mod report_part;
+mod scheduler_inputs;
 mod secrets;
 mod server;
-mod stranger;
+mod short_token;
 mod tls;
 mod token;
-mod vocab;
+mod types;
+mod web_auth;
 
 #[cfg(test)]
 mod tests;
@@ -41,40 +41,40 @@ mod tests;
 pub use admin::{Client, call_all_blocking, call_blocking, serve as serve_tools};
 pub use authkey::{Secret, authkey, keep_authkey};
 pub use authorise::{Denied, Grant, authorise};
-pub use authority::{Authority, Issue, NewKey};
-pub use behalf::{Behalf, Pass};
+pub use ca::{Authority, Issue, NewKey};
 pub use calls::{AdminCall, CertificateQuestion, NoteAsk, PeerCall, Question, Unread};
-pub use checkup::{CHECKUP, CheckupRequest, DISK_FULL_MIB, DISK_HANGS_MS, NodeReport};
-pub use code::{ShortToken, Whole};
 pub use common::{Common, make_token};
-pub use enrol::{RemoteConfig, enrol};
-pub use guests::{
-    Book, ClusterAt, Entry, GUESTS, Guest, GuestAsk, GuestTold, Hidden, Notes, OWNER, Register,
-    Scope, Sealer, Site, SiteAuthority, Taken, Ticket, WEB_PORT, WebSettings, is_named, names_in,
-    own_site,
-};
-pub use inputs::{INPUTS, InputsAsk, InputsRequest, InputsTold, KeptInput, NodeInputs};
+pub use container_enrollment::{Introduction, await_name, introduce};
+pub use health_report::{CHECKUP, CheckupRequest, DISK_FULL_MIB, DISK_HANGS_MS, NodeReport};
+pub use impersonation::{Behalf, Pass};
 pub use join::{Doorkeeper, Founding, Joining, LIFETIME, good_until, init, join, refuse_member};
 pub use keyring::{Keyring, renew_if_ended};
-pub use measured::{METRICS, Measured};
-pub use newcomer::{Introduction, await_name, introduce};
+pub use metrics::{METRICS, Measured};
 pub use node::{
     ADMIN_GROUP, MetricsSettings, NodeConfig, PORT, Paths, Profile, Tellers, lease_address,
     parse_address,
 };
-pub use part::{PART, PartAnswer, PartAsk, PartRequest, PartWanted};
 pub use peers::Peers;
 pub use remote::{
     FromRemote, Incoming, Line, REMOTE_PORT, RemoteKeys, Shown, Stamp, ToRemote, call_remote,
     serve_remote,
 };
+pub use remote_enrollment::{RemoteConfig, enrol};
+pub use report_part::{PART, PartAnswer, PartAsk, PartRequest, PartWanted};
+pub use scheduler_inputs::{INPUTS, InputsAsk, InputsRequest, InputsTold, KeptInput, NodeInputs};
 pub use secrets::{KnownSecret, SECRETS, SecretAsk, SecretTold};
 pub use server::{Listening, serve as serve_peers};
+pub use short_token::{ShortToken, Whole};
 pub use tls::{Facts, any_node, certificate_of, this_node, to_pem};
 pub use token::Token;
-pub use vocab::{
+pub use types::{
     AdminAnswer, AdminRequest, AdminService, Caller, CertificateNote, ChangeNotice, ClusterStatus,
     PathState, PathStatus, PeerAnswer, PeerRequest, PeerService, TrialNote,
+};
+pub use web_auth::{
+    Book, ClusterAt, Entry, GUESTS, Guest, GuestAsk, GuestTold, Hidden, Notes, OWNER, Register,
+    Scope, Sealer, Site, SiteAuthority, Taken, Ticket, WEB_PORT, WebSettings, is_named, names_in,
+    own_site,
 };
 
 use crate::terms::{CrmExit, NodeId};

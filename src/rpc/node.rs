@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::{Error, WebSettings};
 use crate::files;
-use crate::process::names;
+use crate::process::nss;
 use crate::raft::{Identity, MemberRole, Timing};
 use crate::terms::{CrmExit, NodeId, NodeName};
 
@@ -404,7 +404,7 @@ pub fn parse_address(text: &str, port: u16) -> Result<SocketAddr, Error> {
         "" => Some(port),
         said => said.parse().ok(),
     };
-    let ip = names::addresses(parts.0)
+    let ip = nss::addresses(parts.0)
         .ok()
         .and_then(|all| all.first().copied());
     let found = ip.zip(port).map(|(ip, port)| SocketAddr::new(ip, port));

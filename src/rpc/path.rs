@@ -16,8 +16,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
-use super::health::{Health, Standing, Turn};
-use super::vocab::{PathState, PathStatus};
+use super::path_health::{Health, Standing, Turn};
+use super::types::{PathState, PathStatus};
 use super::wire::Frame;
 use super::wire::peer_client::PeerClient;
 use super::{MESSAGE_BYTES, tls};

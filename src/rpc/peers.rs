@@ -16,9 +16,9 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use uuid::Uuid;
 
-use super::health::Standing;
 use super::path::{Kind, Path, Trust};
-use super::vocab::PathStatus;
+use super::path_health::Standing;
+use super::types::PathStatus;
 use super::wire::Frame;
 use super::{Keyring, PeerAnswer, PeerRequest, Question, convert, tls};
 use crate::raft::{Member, Transport, TransportError};

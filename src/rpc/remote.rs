@@ -26,7 +26,7 @@ use super::{
     RemoteConfig, convert, node, path, tls,
 };
 use crate::executor::{Command, Report};
-use crate::process::names;
+use crate::process::nss;
 use crate::terms::{CrmExit, NodeId, NodeName, Term};
 
 /// The default port of a remote node.
@@ -167,7 +167,7 @@ pub async fn call_remote(
         detail,
     };
     let host = server.to_owned();
-    let found = tokio::task::spawn_blocking(move || names::addresses(&host)).await;
+    let found = tokio::task::spawn_blocking(move || nss::addresses(&host)).await;
     let found = found.map_err(std::io::Error::from).flatten();
     let addresses = found.map_err(|e| unreachable(format!("{server}: {e}")))?;
     let (cluster, _) = keys.identity();

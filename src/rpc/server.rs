@@ -22,7 +22,7 @@ use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status};
 
 use super::join::Doorkeeper;
-use super::stranger::{Places, Question, Stranger};
+use super::preauth_limits::{Places, Question, Stranger};
 use super::wire::Frame;
 use super::wire::peer_server::{Peer, PeerServer};
 use super::{

@@ -509,10 +509,10 @@ fn only_administrators_and_acl_users_are_authorized() {
     assert!(ask(&mallory, &query(), &on).is_err());
 }
 
-mod behalf;
+mod acls;
 mod certificates;
-mod guests;
+mod impersonation;
 mod paths;
+mod preauth_limits;
 mod remote;
-mod rights;
-mod strangers;
+mod web_auth;

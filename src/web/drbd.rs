@@ -217,7 +217,7 @@ fn read(json: &str, files: impl Iterator<Item = String>) -> Result<Vec<Family>, 
 
 #[cfg(test)]
 mod tests {
-    use super::super::text::{Form, write};
+    use super::super::exposition::{Form, write};
     use super::*;
 
     /// The expected lines are the output of Debian's ha_cluster_exporter for the same input.

@@ -5,7 +5,7 @@
 //! Two things are added: members of cloned groups, and resources in bundles.
 
 use crate::cib::Cib;
-use crate::cli::admin::ring::Ring;
+use crate::cli::admin::membership::Ring;
 use crate::cli::show::monitor::{Form, Head, Look, Page};
 use crate::counts::Family;
 use crate::language::secret::{MASK, Secrets};

@@ -2,17 +2,17 @@
 //! from the CIB, cached until it changes, with the daemon's current values and what this process
 //! has observed. If the daemon is down, it reports that instead.
 
+use super::cib_follower::{Followed, News};
 use super::daemon::{Daemon, Seen};
-use super::diary::Diary;
+use super::event_log::Diary;
+use super::exposition::{self, Form};
 use super::findings::{self, Found};
-use super::followed::{Followed, News};
-use super::foresight::Foresight;
+use super::forecast::Foresight;
 use super::outages::Outages;
-use super::text::{self, Form};
-use super::{drbd, exporter, own};
+use super::{drbd, exporter, systole_metrics};
 use crate::cib::Cib;
 use crate::cli::admin::facts::facts_of;
-use crate::cli::admin::ring::Ring;
+use crate::cli::admin::membership::Ring;
 use crate::cli::analysis::service::services;
 use crate::clock::Mono;
 use crate::counts::Family;
@@ -48,7 +48,7 @@ impl Part {
 
     fn text(&mut self, form: Form) -> &str {
         let place = &mut self.texts[usize::from(form == Form::OpenMetrics)];
-        place.get_or_insert_with(|| text::write(&self.families, form))
+        place.get_or_insert_with(|| exposition::write(&self.families, form))
     }
 }
 
@@ -252,8 +252,12 @@ impl Metrics {
             );
             families.push(family.with(&[], changed_s as f64));
         }
-        families.extend(own::of_status(&status));
-        families.extend(own::configured(measured.families, &status, &cib));
+        families.extend(systole_metrics::of_status(&status));
+        families.extend(systole_metrics::configured(
+            measured.families,
+            &status,
+            &cib,
+        ));
         families.extend(exporter::corosync(&Ring { status }));
         families.extend(self.outages.families(Mono::now()));
         families.extend(self.foresight.families());
@@ -286,7 +290,7 @@ impl Metrics {
         let cib = cib.clone();
         let made = tokio::task::spawn_blocking(move || {
             let mut families = exporter::pacemaker(&cib, old_roles);
-            families.extend(own::of_cib(&cib));
+            families.extend(systole_metrics::of_cib(&cib));
             families
         });
         let part = match made.await {

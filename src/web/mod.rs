@@ -6,29 +6,29 @@
 //! Side effects: listens on its port, uses the daemon's client socket, reads this host's settings.
 //! It makes no cluster decisions.
 
+mod allowlist;
 mod api;
-mod balanced;
+mod auth;
+mod backfill;
+mod change_feed;
+mod cib_follower;
 mod clusters;
 mod daemon;
-mod diary;
-mod door;
 mod drbd;
+mod event_log;
 mod exporter;
+mod exposition;
 mod findings;
-mod followed;
-mod foresight;
-mod happened;
+mod forecast;
+mod i18n;
+mod load_balancer_metrics;
 mod metrics;
-mod networks;
 mod outages;
-pub mod outside;
-mod own;
-mod page;
-mod pages;
-mod remembered;
+pub mod remote_access;
 mod serve;
-mod text;
-mod tongue;
+mod subscribers;
+mod systole_metrics;
+mod ui;
 mod watch;
 
 use std::io::Write as _;
@@ -102,7 +102,7 @@ fn serving(web: &Web) -> ExitCode {
         .build();
     let served = match runtime {
         Ok(runtime) if web.only_clusters => {
-            runtime.block_on(clusters::alone::run(paths, web.listen))
+            runtime.block_on(clusters::standalone::run(paths, web.listen))
         }
         Ok(runtime) => runtime.block_on(serve::run(paths, web.listen)),
         Err(e) => Err(e.to_string()),
@@ -119,3 +119,7 @@ fn serving(web: &Web) -> ExitCode {
 fn exit(exit: CrmExit) -> ExitCode {
     ExitCode::from(u8::try_from(exit.0).unwrap_or(1))
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use remote_access as outside;

@@ -16,12 +16,12 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
+use super::auth::Visit;
 use super::clusters::Clusters;
-use super::door::Visit;
+use super::exposition::Form;
 use super::metrics::Metrics;
-use super::pages::Pages;
-use super::text::Form;
-use super::{api, findings, networks, page, remembered, watch};
+use super::subscribers::Pages;
+use super::{allowlist, api, backfill, findings, ui, watch};
 use crate::cli::admin::facts::facts_of;
 use crate::process::cannot_listen;
 use crate::rpc::{MetricsSettings, Paths, WebSettings};
@@ -58,7 +58,7 @@ pub(super) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
     });
     let pages = Arc::new(Pages::new());
     let clusters = Arc::new(Clusters::default());
-    let page = page::routes(&shared.metrics, &pages, &clusters, &shared.paths);
+    let page = ui::routes(&shared.metrics, &pages, &clusters, &shared.paths);
     let (pages_of, paths) = (Arc::clone(&pages), settings.clone());
     let others = move || WebSettings::load(&paths).map_err(|e| e.to_string());
     tokio::spawn(clusters.keep(pages_of, others));
@@ -71,7 +71,7 @@ pub(super) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
     let (metrics_of, socket) = (Arc::clone(&shared.metrics), shared.paths.socket.clone());
     tokio::spawn(async move { findings::keep(metrics_of, &socket).await });
     let metrics_of = Arc::clone(&shared.metrics);
-    tokio::spawn(remembered::learn(metrics_of, shared.paths.clone()));
+    tokio::spawn(backfill::learn(metrics_of, shared.paths.clone()));
     let routes = Router::new()
         .route("/metrics", get(metrics))
         .with_state(shared)
@@ -79,7 +79,7 @@ pub(super) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
         .merge(interface);
     // Notification fails harmlessly without systemd.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
-    tokio::spawn(super::outside::keep(settings, routes.clone()));
+    tokio::spawn(super::remote_access::keep(settings, routes.clone()));
     let service = routes.into_make_service_with_connect_info::<Ends>();
     tokio::select! {
         served = async { axum::serve(listener, service).await } => served.map_err(|e| e.to_string()),
@@ -185,7 +185,7 @@ fn admitted(paths: &Paths, from: IpAddr) -> Result<MetricsSettings, (StatusCode,
     let settings = MetricsSettings::load(paths).map_err(|e| broken(e.to_string()))?;
     let file = MetricsSettings::file(paths);
     let file = file.display();
-    match networks::allow(&settings.from, from) {
+    match allowlist::allow(&settings.from, from) {
         Ok(true) => Ok(settings),
         Ok(false) => {
             let mut networks = settings.from;

@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use tokio::sync::{Mutex, mpsc};
 
 use super::metrics::Metrics;
-use super::pages::Pages;
+use super::subscribers::Pages;
 use crate::cli::analysis::forecast::single_losses;
 use crate::clock::Mono;
 use crate::rpc::{AdminAnswer, AdminRequest, Client};

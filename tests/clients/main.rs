@@ -24,7 +24,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use systole::demo::enclose::{Side, enclose};
+use systole::demo::namespaces::{Side, enclose};
 
 mod agents;
 mod crmsh;

@@ -14,11 +14,11 @@
 //! SYSTOLE_DIFFS=DIR cargo test --test conformance      write the diffs to DIR/CASE.LEVEL
 //! ```
 
-mod again;
 mod compare;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
 mod gaps;
+mod incremental;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -163,7 +163,7 @@ fn obeys_the_rules(input: &Path, graph: &str) -> Result<(), String> {
         .iter()
         .map(|one| format!("{:?}: {one}", one.rule))
         .collect();
-    lines.extend(again::decided_alike(&cib).err());
+    lines.extend(incremental::decided_alike(&cib).err());
     if lines.is_empty() {
         Ok(())
     } else {

@@ -11,7 +11,7 @@ use systole::simulate::{Draft, Ending, Known, execute};
 use systole::xml::{Element, write};
 
 use crate::generate::input;
-use crate::orders;
+use crate::ordering_cycles;
 
 /// Maximum number of consecutive transitions before the cluster must be stable.
 const ROUNDS: i64 = 8;
@@ -73,7 +73,7 @@ fn unguarded(cib: &Element) -> Result<(), Problem> {
     if namesakes(cib) {
         return Ok(());
     }
-    let contradictory = orders::contradictory(cib);
+    let contradictory = ordering_cycles::contradictory(cib);
     obeys(&outcome.graph, cib, contradictory)?;
     // With contradictory ordering constraints, no transition can complete.
     if contradictory {
@@ -119,7 +119,9 @@ fn has_circle(graph: &Graph) -> bool {
 fn obeys(graph: &Graph, cib: &Element, contradictory: bool) -> Result<(), Problem> {
     let mut broken = graph::check_against(graph, cib);
     broken.retain(|one| !contradictory || !never_done(one.rule));
-    if broken.iter().any(|one| one.rule == Rule::Cycle) && orders::contradictory_in_places(cib) {
+    if broken.iter().any(|one| one.rule == Rule::Cycle)
+        && ordering_cycles::contradictory_in_places(cib)
+    {
         broken.retain(|one| one.rule != Rule::Cycle);
     }
     // Report safety violations first.

@@ -4,7 +4,7 @@
 use systole::xml::Element;
 
 use crate::constraints;
-use crate::dice::Dice;
+use crate::rng::Dice;
 
 /// The subset of configuration features to generate.
 ///

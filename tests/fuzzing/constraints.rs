@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use systole::xml::Element;
 
 use crate::config::{Flavour, Name, World};
-use crate::dice::Dice;
+use crate::rng::Dice;
 
 const SCORES: [&str; 10] = [
     "INFINITY",

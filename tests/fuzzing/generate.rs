@@ -9,7 +9,7 @@ use systole::simulate::{Draft, Injections, Known, OpSpec, execute, inject};
 use systole::xml::{self, Element, Limits, Node};
 
 use crate::config::{self, Flavour};
-use crate::dice::Dice;
+use crate::rng::Dice;
 use crate::status::{self, NOW_S};
 
 /// Returns the scheduler input for a CIB, using its `execution-date` if present.

@@ -25,12 +25,12 @@ mod compare;
 mod checks;
 mod config;
 mod constraints;
-mod dice;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
 mod generate;
 mod oracle;
-mod orders;
+mod ordering_cycles;
+mod rng;
 mod shrink;
 mod status;
 

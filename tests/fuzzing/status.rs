@@ -4,7 +4,7 @@
 use systole::xml::Element;
 
 use crate::config::{Flavour, Primitive, World};
-use crate::dice::Dice;
+use crate::rng::Dice;
 
 /// The current time in all generated CIBs.
 pub(crate) const NOW_S: i64 = 1_717_600_000;

@@ -28,10 +28,10 @@ mod fencing;
 mod fixtures;
 mod lab;
 mod long;
+mod migration;
 #[path = "../suite/released.rs"]
 mod released;
 mod short;
-mod takeover;
 
 use cluster::Cluster;
 
@@ -57,11 +57,11 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let all = std::env::var("SYSTOLE_MACHINES").is_ok_and(|set| set == "all");
-    let more = [long::TESTS, fencing::TESTS, takeover::TESTS];
+    let more = [long::TESTS, fencing::TESTS, migration::TESTS];
     let more = more.into_iter().flatten().filter(|_| all);
     // These tests use their own VMs and run first, before the shared ones are started.
     let pacemaker = Trial::test("services_go_on_from_pacemaker_to_systole_and_back", || {
-        takeover::pacemaker_and_back();
+        migration::pacemaker_and_back();
         Ok(())
     });
     let keepalived = Trial::test("virtual_servers_do_as_keepalived_does", || {

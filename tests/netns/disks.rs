@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use systole::clock::boot_us;
-use systole::demo::keeper::Stutter;
+use systole::demo::disk_freezer::Stutter;
 
 use crate::cluster::{Stage, on_file_systems};
 

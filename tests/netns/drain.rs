@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use systole::demo::cluster::Cluster;
 use systole::demo::lab::{CLIENT, Lab};
 
-use crate::talk::Talk;
+use crate::connections::Talk;
 use crate::vip::{agent, lab, shell};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[

@@ -17,42 +17,42 @@ use std::process::{Command, ExitCode};
 use std::sync::RwLock;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use systole::demo::enclose::{Side, enclose};
+use systole::demo::namespaces::{Side, enclose};
 
 use fixtures::in_ci;
 
 mod balance;
+mod balance_status;
 mod bundles;
 mod certificates;
 mod cluster;
+mod connections;
 mod disks;
 mod drain;
-mod failures;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
-mod interface;
+mod health_checks;
+mod impairment;
+mod keepalived_tutorials;
 mod login;
-mod machines;
 mod metrics;
 mod paths;
 #[path = "../suite/released.rs"]
 mod released;
 mod remote;
+mod remote_chaos;
 mod report;
-mod rough;
+mod rest_api;
+mod sbd;
 mod secrets;
 mod service;
-mod shared_disk;
-mod states;
 mod takeover;
-mod talk;
-mod together;
-mod tutorials;
 mod two_nodes;
 mod upgrade;
 mod vip;
 mod voters;
 mod vrrp;
+mod vrrp_sync_groups;
 mod writer;
 
 /// A scenario fails by panicking.
@@ -65,29 +65,29 @@ fn scenarios() -> Vec<Scenario> {
         vip::SCENARIOS,
         drain::SCENARIOS,
         balance::SCENARIOS,
-        failures::SCENARIOS,
+        health_checks::SCENARIOS,
         vrrp::SCENARIOS,
-        together::SCENARIOS,
-        tutorials::SCENARIOS,
-        states::SCENARIOS,
+        vrrp_sync_groups::SCENARIOS,
+        keepalived_tutorials::SCENARIOS,
+        balance_status::SCENARIOS,
         service::SCENARIOS,
         cluster::SCENARIOS,
         takeover::SCENARIOS,
         disks::SCENARIOS,
-        shared_disk::SCENARIOS,
+        sbd::SCENARIOS,
         two_nodes::SCENARIOS,
         voters::SCENARIOS,
         paths::SCENARIOS,
         remote::SCENARIOS,
         bundles::SCENARIOS,
         certificates::SCENARIOS,
-        machines::SCENARIOS,
+        remote_chaos::SCENARIOS,
         metrics::SCENARIOS,
         login::SCENARIOS,
-        interface::SCENARIOS,
+        rest_api::SCENARIOS,
         report::SCENARIOS,
         secrets::SCENARIOS,
-        rough::SCENARIOS,
+        impairment::SCENARIOS,
         upgrade::SCENARIOS,
     ]
     .concat()

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use systole::executor::agent::Place;
-use systole::executor::shell::run_agent;
+use systole::executor::driver::run_agent;
 use systole::executor::{Invocation, Outcome};
 use systole::process::{self, How};
 use systole::terms::{AgentName, NodeName};

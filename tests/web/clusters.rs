@@ -7,7 +7,7 @@ use systole::demo::cluster::Cluster;
 use systole::demo::lab::{Lab, Plan};
 
 use crate::browser::Browser;
-use crate::stage::patiently;
+use crate::fixture::patiently;
 
 const SERVICE: &str =
     "property stonith-enabled=false\nprimitive till ocf:systole:Dummy op monitor interval=10s\n";

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use systole::clock::boot_us;
 
 use crate::browser::Browser;
-use crate::stage::{Stage, on_stage};
+use crate::fixture::{Stage, on_stage};
 
 /// A hostile string with HTML markup and a bidi override.
 const ODD: &str = "<b>x</b>&quot;\u{202e}gnp";

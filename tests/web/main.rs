@@ -21,26 +21,26 @@
 use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use systole::demo::enclose::{Side, enclose};
+use systole::demo::namespaces::{Side, enclose};
 
-mod access;
+mod accessibility;
 mod browser;
 mod clusters;
+mod fixture;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
 mod flows;
-mod shots;
-mod stage;
-mod visitors;
+mod remote_clients;
+mod screenshots;
 
 const SCENARIO: &str = "SYSTOLE_SCENARIO";
 const SCENARIOS: [(&str, fn()); 6] = [
     ("changes", flows::changes),
     ("losses", flows::losses),
-    ("visitors", visitors::visit),
-    ("access", access::all),
+    ("visitors", remote_clients::visit),
+    ("access", accessibility::all),
     ("clusters", clusters::two),
-    ("shots", shots::take),
+    ("shots", screenshots::take),
 ];
 /// Timeout per scenario in seconds, so that waiting for a page that never loads fails.
 const LIMIT: &str = "420";
@@ -71,7 +71,7 @@ fn outside() -> ExitCode {
     if let Some(why) = &why {
         eprintln!("SKIPPED: the page in a browser: {why}");
     }
-    let wants_shots = std::env::var_os(shots::FOLDER).is_some();
+    let wants_shots = std::env::var_os(screenshots::FOLDER).is_some();
     let trials = SCENARIOS.map(|(name, _)| {
         // Screenshots assert nothing, so they run only on request, instead of the tests.
         let left_out = (name == "shots") != wants_shots;

@@ -101,7 +101,7 @@ pub(crate) fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
         .enable_all()
         .build()?;
     let text = runtime
-        .block_on(executor::shell::metadata_text(&place(), &name))
+        .block_on(executor::driver::metadata_text(&place(), &name))
         .map_err(|error| {
             Failure::new(
                 CrmExit::NO_SUCH,

@@ -3,7 +3,7 @@
 use crate::{
     cli::{
         access::{Access, edit},
-        admin::{attribute, cluster::cluster_status, manager},
+        admin::{attribute, attribute_manager, cluster::cluster_status},
         failure::Failure,
     },
     fencer,
@@ -59,7 +59,7 @@ pub(crate) fn set_transient(
     name: &str,
     value: Option<&str>,
 ) -> Result<bool, Failure> {
-    if manager::set(access, node, name, value, None)? {
+    if attribute_manager::set(access, node, name, value, None)? {
         return Ok(false);
     }
     edit(access, |root| {

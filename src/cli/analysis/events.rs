@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::{
     cli::{
         access::Access,
-        admin::{changes::entries, cluster::cluster_status},
+        admin::{cluster::cluster_status, config_history::entries},
         failure::Failure,
         show::{Fencing, changes::told},
     },

@@ -8,7 +8,7 @@ use crate::policy::facts::{Facts, Kind};
 use crate::terms::Role;
 use crate::xml::Element;
 
-use super::trouble::told_to_stop;
+use super::problems::told_to_stop;
 
 /// State of a primitive or bundle, identified by its configured id.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use crate::{
 use super::{
     fencing::waits_for_fencing,
     plan::{Mark, Plan, foresee, foreseen, quorum, version_of},
-    wanted::Change,
+    request::Change,
 };
 
 /// Maximum number of attempts when status updates that do not affect the forecast race with the

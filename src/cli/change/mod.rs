@@ -7,10 +7,10 @@
 
 mod commit;
 mod copy;
+mod dry_run;
 mod fencing;
 mod plan;
-mod wanted;
-mod worked;
+mod request;
 
 pub(crate) use crate::cli::admin::load::{How, Language};
 pub(crate) use commit::{
@@ -18,7 +18,7 @@ pub(crate) use commit::{
 };
 pub(crate) use fencing::{is_on, is_two_nodes, vouched, waits_for_fencing};
 pub(crate) use plan::{Interrupted, Mark, Plan, foresee, plan, quorum, version_of};
-pub(crate) use wanted::{Change, Lasting, NodeDeed, RscDeed};
+pub(crate) use request::{Change, Lasting, NodeDeed, RscDeed};
 
 #[cfg(test)]
 mod tests;

@@ -18,7 +18,7 @@ use crate::{
     xml::Element,
 };
 
-use super::{fencing::waits_for_fencing, wanted::Change, worked::Worked};
+use super::{dry_run::Worked, fencing::waits_for_fencing, request::Change};
 
 /// Identifies a previewed plan, so that a commit has exactly the previewed effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

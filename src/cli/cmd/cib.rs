@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use crate::{
     cib,
     cli::{
-        admin::changes::{configuration, entries, entry, recall},
+        admin::config_history::{configuration, entries, entry, recall},
         args::{Cib, Committing},
         failure::Failure,
         shell::Shell,
         show::{
             changes::{NO_DIFFERENCE, line, lines_changed, text_of},
-            exact::moment,
+            json_fields::moment,
         },
     },
     language::Secrets,
@@ -23,7 +23,7 @@ use crate::{
     xml::{Element, Limits, parse, write},
 };
 
-use super::copies;
+use super::shadow;
 
 /// Runs a `crm cib` subcommand.
 pub fn run(shell: &mut Shell, command: Cib) -> Result<(), Failure> {
@@ -44,19 +44,19 @@ pub fn run(shell: &mut Shell, command: Cib) -> Result<(), Failure> {
         }
         Cib::Diff {
             from: None, xml, ..
-        } => copies::diff(shell, xml),
+        } => shadow::diff(shell, xml),
         Cib::Diff {
             from: Some(from),
             to,
             xml,
         } => diff(shell, from, to, xml),
-        Cib::New { name, words } => copies::new(shell, &name, &words),
-        Cib::Use { name } => copies::enter(shell, name.as_deref()),
-        Cib::Commit { name } => copies::commit(shell, name.as_deref()),
-        Cib::Reset { name } => copies::reset(shell, name.as_deref()),
-        Cib::Delete { names } => copies::delete(shell, &names),
-        Cib::List => copies::list(shell),
-        Cib::Import { input, name } => copies::import(shell, &input, name.as_deref()),
+        Cib::New { name, words } => shadow::new(shell, &name, &words),
+        Cib::Use { name } => shadow::enter(shell, name.as_deref()),
+        Cib::Commit { name } => shadow::commit(shell, name.as_deref()),
+        Cib::Reset { name } => shadow::reset(shell, name.as_deref()),
+        Cib::Delete { names } => shadow::delete(shell, &names),
+        Cib::List => shadow::list(shell),
+        Cib::Import { input, name } => shadow::import(shell, &input, name.as_deref()),
         Cib::Rollback { number, how } => {
             let entry = entry(&mut *shell.access, number)?;
             let then = configuration(&entry)?;

@@ -15,7 +15,7 @@ use crate::{
     xml::Element,
 };
 
-use super::elsewhere;
+use super::unsupported;
 
 /// Runs a `crm cluster` subcommand.
 pub fn run(shell: &mut Shell, command: Cluster) -> Result<(), Failure> {
@@ -55,37 +55,37 @@ pub fn run(shell: &mut Shell, command: Cluster) -> Result<(), Failure> {
             shell.pass(request)
         }
         Cluster::TwoNode { mode } => shell.pass(AdminRequest::TwoNode { on: mode == "on" }),
-        Cluster::ConfirmOff { node, how } => super::vouch::confirm(shell, node, &how),
+        Cluster::ConfirmOff { node, how } => super::confirm_fencing::confirm(shell, node, &how),
         Cluster::StepDown { node } => shell.pass(AdminRequest::StepDown { node }),
         Cluster::Stop => shell.pass(AdminRequest::Shutdown),
         Cluster::Log { last } => log(shell, AdminRequest::Log { last }, false),
         Cluster::Show { number } => log(shell, AdminRequest::Show { number }, true),
         Cluster::Wait { seconds } => wait::ready(&mut *shell.access, seconds),
         Cluster::Health => super::doctor::run(shell, &Doctor { json: false }),
-        Cluster::Start(words) => elsewhere::answer(shell, "cluster start", &words.words),
-        Cluster::Restart(words) => elsewhere::answer(shell, "cluster restart", &words.words),
-        Cluster::Enable(words) => elsewhere::answer(shell, "cluster enable", &words.words),
-        Cluster::Disable(words) => elsewhere::answer(shell, "cluster disable", &words.words),
-        Cluster::Copy(words) => elsewhere::answer(shell, "cluster copy", &words.words),
-        Cluster::Diff(words) => elsewhere::answer(shell, "cluster diff", &words.words),
-        Cluster::Run(words) => elsewhere::answer(shell, "cluster run", &words.words),
-        Cluster::Rename(words) => elsewhere::answer(shell, "cluster rename", &words.words),
-        Cluster::CrashTest(words) => elsewhere::answer(shell, "cluster crash_test", &words.words),
-        Cluster::Geo(words) => elsewhere::answer(shell, "cluster geo", &words.words),
+        Cluster::Start(words) => unsupported::answer(shell, "cluster start", &words.words),
+        Cluster::Restart(words) => unsupported::answer(shell, "cluster restart", &words.words),
+        Cluster::Enable(words) => unsupported::answer(shell, "cluster enable", &words.words),
+        Cluster::Disable(words) => unsupported::answer(shell, "cluster disable", &words.words),
+        Cluster::Copy(words) => unsupported::answer(shell, "cluster copy", &words.words),
+        Cluster::Diff(words) => unsupported::answer(shell, "cluster diff", &words.words),
+        Cluster::Run(words) => unsupported::answer(shell, "cluster run", &words.words),
+        Cluster::Rename(words) => unsupported::answer(shell, "cluster rename", &words.words),
+        Cluster::CrashTest(words) => unsupported::answer(shell, "cluster crash_test", &words.words),
+        Cluster::Geo(words) => unsupported::answer(shell, "cluster geo", &words.words),
     }
 }
 
 fn passed(command: &[&str], words: Vec<String>) -> Result<(), Failure> {
     let mut all: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
     all.extend(words);
-    crate::cli::found::run(&all)
+    crate::cli::bootstrap::run(&all)
 }
 
 fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
     let status = cluster_status(&mut *shell.access)?;
     if json {
         let mut value = serde_json::to_value(&status).unwrap_or_default();
-        show::exact::beside(&mut value);
+        show::json_fields::beside(&mut value);
         return shell.say(&format!("{value:#}"));
     }
     let leader = status
@@ -160,7 +160,7 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
 /// Removes a node from the cluster and from the CIB.
 pub(crate) fn remove(shell: &mut Shell, node: &str, how: &Vouching) -> Result<(), Failure> {
     if shell.access.live() && !is_only_configured(shell, node)? {
-        if !super::vouch::may_remove(shell, node, how)? {
+        if !super::confirm_fencing::may_remove(shell, node, how)? {
             return Ok(());
         }
         return shell.pass(AdminRequest::Remove {

@@ -7,8 +7,8 @@ use crate::{
     cli::{
         admin::{configuration::Session, safeguards, wait},
         analysis::{
-            check::{self, Finding},
             forecast,
+            validate::{self, Finding},
         },
         args::Committing,
         change::{
@@ -28,7 +28,7 @@ pub(crate) fn commit(shell: &mut Shell, how: &Committing, force: bool) -> Result
     let (old, new) = (session.base.root().clone(), session.changed());
     // `ms` creates a promotable clone in the current schema.
     let new = upgrade::todays_words(&new).unwrap_or(new);
-    let result = tell(shell, check::changes(&old, &new), force)
+    let result = tell(shell, validate::changes(&old, &new), force)
         .and_then(|()| looked_at(shell, &old, &new, how));
     match result {
         Ok(written) => {

@@ -11,12 +11,12 @@ use crate::{
     cli::{
         access::store,
         admin::{
-            by_hand::Task,
             configuration::{Session, put},
+            conflicts::{self, Asked},
             facts::{facts_of, running_on},
-            rivals::{self, Asked},
+            run_agent::Task,
         },
-        analysis::check,
+        analysis::validate,
         args::{Committing, Configure},
         cmd::{commit::change, maintenance},
         failure::Failure,
@@ -28,7 +28,7 @@ use crate::{
     xml::{Element, write},
 };
 
-use super::{elsewhere, one};
+use super::{configure_item, unsupported};
 use load::load;
 
 /// Runs a `crm configure` subcommand.
@@ -103,22 +103,22 @@ pub fn run(shell: &mut Shell, command: Configure) -> Result<(), Failure> {
             Ok(())
         }
         Configure::Simulate => super::plan::show(shell),
-        Configure::GetProperty { names } => one::get_properties(shell, &names),
-        Configure::Set { path, value } => one::set(shell, &path, &value),
-        Configure::DefaultTimeouts { ids } => one::default_timeouts(shell, &ids),
-        Configure::Monitor { rsc, times } => one::monitor(shell, &rsc, &times),
-        Configure::Schema { name } => one::schema(shell, name),
-        Configure::Filter { program, ids } => one::filter(shell, &program, &ids),
+        Configure::GetProperty { names } => configure_item::get_properties(shell, &names),
+        Configure::Set { path, value } => configure_item::set(shell, &path, &value),
+        Configure::DefaultTimeouts { ids } => configure_item::default_timeouts(shell, &ids),
+        Configure::Monitor { rsc, times } => configure_item::monitor(shell, &rsc, &times),
+        Configure::Schema { name } => configure_item::schema(shell, name),
+        Configure::Filter { program, ids } => configure_item::filter(shell, &program, &ids),
         Configure::Graph { words } => {
-            let (form, file) = super::past::Form::of(&words)?;
+            let (form, file) = super::history_inspect::Form::of(&words)?;
             let root = shell.session()?.changed();
-            super::past::picture(shell, &root, crate::clock::wall_s(), form, file)
+            super::history_inspect::picture(shell, &root, crate::clock::wall_s(), form, file)
         }
         Configure::ValidateAll { id } => maintenance::run_agent(shell, &id, Task::Validate),
-        Configure::Rsctest(words) => elsewhere::answer(shell, "configure rsctest", &words.words),
-        Configure::User(words) => elsewhere::answer(shell, "configure user", &words.words),
-        Configure::Template(words) => elsewhere::answer(shell, "template", &words.words),
-        Configure::Cibstatus(words) => elsewhere::answer(shell, "cibstatus", &words.words),
+        Configure::Rsctest(words) => unsupported::answer(shell, "configure rsctest", &words.words),
+        Configure::User(words) => unsupported::answer(shell, "configure user", &words.words),
+        Configure::Template(words) => unsupported::answer(shell, "template", &words.words),
+        Configure::Cibstatus(words) => unsupported::answer(shell, "cibstatus", &words.words),
     }
 }
 
@@ -177,7 +177,7 @@ pub(crate) fn state(shell: &mut Shell, source: &str) -> Result<(), Failure> {
     let mut gone = Vec::new();
     if source.starts_with("property") && source.contains("maintenance-mode=") {
         let root = shell.session()?.changed();
-        gone = super::rivals::given_up(shell, &root, Asked::Cluster)?;
+        gone = super::conflicting_attributes::given_up(shell, &root, Asked::Cluster)?;
     }
     change(shell, |session| {
         put(&mut session.document, source, mode)?;
@@ -185,7 +185,7 @@ pub(crate) fn state(shell: &mut Shell, source: &str) -> Result<(), Failure> {
             return Ok(());
         }
         session.edit(|root| {
-            rivals::remove(root, &gone);
+            conflicts::remove(root, &gone);
             Ok(())
         })
     })
@@ -530,7 +530,7 @@ fn verify(shell: &mut Shell) -> Result<(), Failure> {
     let root = session.changed();
     let root = cib::upgrade::to_check(&root);
     // Line numbers are meaningless for a CIB that came from the daemon.
-    let findings = check::all(&root, !shell.access.live());
+    let findings = validate::all(&root, !shell.access.live());
     super::commit::tell(shell, findings, false)
 }
 

@@ -1,7 +1,7 @@
 //! `crm drill`: simulates a node failure on a copy of the live state or, on request, performs it on
 //! the cluster.
 
-mod really;
+mod live;
 
 use serde_json::{Value, json};
 
@@ -12,8 +12,8 @@ use crate::{
         admin::{cluster::cluster_status, facts::facts_of},
         analysis::{
             forecast::{self, Fate, Verdict, away, fate_text, list},
+            quorum::Votes,
             takeover::{self, Wait},
-            votes::Votes,
         },
         args::Drill,
         failure::Failure,
@@ -42,7 +42,7 @@ pub fn run(shell: &mut Shell, drill: &Drill) -> Result<(), Failure> {
     let verdicts = verdicts(&mut *shell.access, &cib, &loss)?;
     let facts = facts_of(&cib);
     if drill.really {
-        return really::run(shell, drill, &cib, &verdicts);
+        return live::run(shell, drill, &cib, &verdicts);
     }
     let away = out_of_use(&facts);
     if drill.json {

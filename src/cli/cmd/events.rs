@@ -10,17 +10,17 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{history, past};
+use super::{history, history_inspect};
 use crate::{
     cib::Cib,
     cli::{
         access::Access,
-        admin::{kept, object},
+        admin::{object, transition_archive},
         analysis::events::{Event, Kind, Operations, done_by_agents, remembered},
         failure::Failure,
-        saved,
+        scheduler_inputs,
         shell::{Shell, View},
-        show::exact::moment,
+        show::json_fields::moment,
     },
     rpc::Paths,
     terms::{CrmExit, DateTime},
@@ -130,8 +130,8 @@ fn meant(cib: &Cib, words: &[String]) -> Result<(Vec<String>, Option<i64>), Fail
             let inside = whole.into_iter().flat_map(Element::descendants);
             let inside = inside.filter(|element| object::is_resource(element.tag()));
             names.extend(inside.filter_map(Element::id).map(str::to_owned));
-        } else if word.starts_with('-') || saved::Name::parse(word).is_some() {
-            from_s = Some(past::time_of(word)?);
+        } else if word.starts_with('-') || scheduler_inputs::Name::parse(word).is_some() {
+            from_s = Some(history_inspect::time_of(word)?);
         } else {
             let text = format!("there is no node, resource or transition {word:?}");
             return Err(Failure::new(CrmExit::NO_SUCH, text)
@@ -197,11 +197,11 @@ fn transitions(
     view: &View,
     operations: &mut Operations,
 ) -> Vec<Event> {
-    let all = kept::list(access, data, last).unwrap_or_default();
+    let all = transition_archive::list(access, data, last).unwrap_or_default();
     let mut events = Vec::new();
     for name in &all.found {
         // The input may have been overwritten since it was listed.
-        let Ok(kept) = kept::read(access, data, name) else {
+        let Ok(kept) = transition_archive::read(access, data, name) else {
             continue;
         };
         done_by_agents(&kept.cib, operations);

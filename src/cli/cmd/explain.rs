@@ -8,11 +8,11 @@ use crate::{
     cib::Cib,
     cli::{
         access::{self, Access},
-        admin::{kept, resource::no_resource},
-        analysis::explain::{Asked, node, resource, said, transition},
+        admin::{resource::no_resource, transition_archive},
+        analysis::explain::{Asked, agent_output, node, resource, transition},
         args::Explain,
         failure::Failure,
-        saved,
+        scheduler_inputs,
         shell::Shell,
     },
     policy::{NodeIdx, RscIdx},
@@ -60,9 +60,9 @@ pub fn run(shell: &mut Shell, explain: &Explain) -> Result<(), Failure> {
                 let json = answers(&mut *shell.access, &asked, rsc, only);
                 return shell.say(&format!("{json:#}"));
             }
-            let words = said::said(&mut *shell.access, &asked, rsc);
+            let words = agent_output::said(&mut *shell.access, &asked, rsc);
             let text = resource::text(&asked, rsc, only, explain.scores);
-            return shell.show(&(text + &said::as_text(&words)));
+            return shell.show(&(text + &agent_output::as_text(&words)));
         }
         (None, []) => {
             return Err(Failure::usage("no resource, node or transition specified")
@@ -78,13 +78,13 @@ pub fn run(shell: &mut Shell, explain: &Explain) -> Result<(), Failure> {
 
 /// Explains as JSON the placement of each instance of a resource, or why it is not on `only`.
 fn answers(access: &mut dyn Access, asked: &Asked, rsc: RscIdx, only: Option<NodeIdx>) -> Value {
-    let words = said::said(access, asked, rsc);
+    let words = agent_output::said(access, asked, rsc);
     let mut json = resource::json(asked, rsc, only);
     // Attach each resource's own agent output to its entry.
     for answer in json.as_array_mut().into_iter().flatten() {
         let own = |it: &&crate::executor::Words| answer["resource"] == it.rsc;
         let own: Vec<_> = words.iter().filter(own).cloned().collect();
-        answer["failures"] = said::as_json(&own);
+        answer["failures"] = agent_output::as_json(&own);
     }
     json
 }
@@ -111,12 +111,12 @@ pub(crate) fn of_node(access: &mut dyn Access, name: &str) -> Result<Value, Fail
 }
 
 /// Explains each action of a saved transition as JSON.
-pub(crate) fn of_transition(kept: saved::Saved) -> Value {
+pub(crate) fn of_transition(kept: scheduler_inputs::Saved) -> Value {
     let name = kept.name.to_string();
     transition::explain(&decided(kept), Some(&name)).1
 }
 
-fn decided(kept: saved::Saved) -> Asked {
+fn decided(kept: scheduler_inputs::Saved) -> Asked {
     Asked::of(Cib::new(kept.cib), None, kept.transition.is_none())
 }
 
@@ -139,16 +139,16 @@ fn past(data: &Path, which: &str) -> Result<(Asked, String), Failure> {
         return in_file(which);
     }
     if let Some((node, number)) = which.split_once(':')
-        && let Some(name) = saved::Name::parse(number)
+        && let Some(name) = scheduler_inputs::Name::parse(number)
     {
-        let kept = kept::fetch(&mut *access::daemon(), node, name)?;
+        let kept = transition_archive::fetch(&mut *access::daemon(), node, name)?;
         return Ok((decided(kept), format!("{node}:{name}")));
     }
-    let Some(name) = saved::meant(data, which) else {
+    let Some(name) = scheduler_inputs::meant(data, which) else {
         return Err(Failure::usage(format!("{which:?} is not a transition"))
             .cure("give a number, as crm history lists them, -1 for the one before the newest, NODE:NUMBER for one of another node, or a file"));
     };
-    let kept = saved::read(data, name).map_err(|error| unreadable(data, name, error))?;
+    let kept = scheduler_inputs::read(data, name).map_err(|error| unreadable(data, name, error))?;
     Ok((decided(kept), name.to_string()))
 }
 
@@ -156,25 +156,28 @@ fn in_file(path: &str) -> Result<(Asked, String), Failure> {
     let failed = |error: String| Failure::new(CrmExit::NO_INPUT, format!("{path}: {error}"));
     let mut text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
     if path.ends_with(".bz2") {
-        text = saved::unpack(&text).map_err(|error| failed(error.to_string()))?;
+        text = scheduler_inputs::unpack(&text).map_err(|error| failed(error.to_string()))?;
     }
     let cib = Cib::parse(&text, &Limits::STORED).map_err(|error| failed(error.to_string()))?;
-    let sanitized = saved::transition_of(&text).is_none();
+    let sanitized = scheduler_inputs::transition_of(&text).is_none();
     Ok((Asked::of(cib, None, sanitized), path.to_owned()))
 }
 
 /// Returns the error for an unreadable scheduler input, with a hint on where to find others.
-fn unreadable(data: &Path, name: saved::Name, error: saved::Error) -> Failure {
-    let folder = saved::folder(data);
-    let absent =
-        matches!(&error, saved::Error::Io(error) if error.kind() == std::io::ErrorKind::NotFound);
+fn unreadable(
+    data: &Path,
+    name: scheduler_inputs::Name,
+    error: scheduler_inputs::Error,
+) -> Failure {
+    let folder = scheduler_inputs::folder(data);
+    let absent = matches!(&error, scheduler_inputs::Error::Io(error) if error.kind() == std::io::ErrorKind::NotFound);
     if !absent {
-        let file = saved::file(data, name);
+        let file = scheduler_inputs::file(data, name);
         return Failure::new(CrmExit::NO_INPUT, format!("{}: {error}", file.display()))
             .cure("crm history lists what was saved; it is readable for root");
     }
     let message = format!("there is no {name} in {}", folder.display());
-    let cure = match saved::list(data).unwrap_or_default().last() {
+    let cure = match scheduler_inputs::list(data).unwrap_or_default().last() {
         Some(last) => format!("the newest is {last}; crm history lists all, those of other nodes as NODE:NUMBER"),
         None => "a transition is saved on the node that was the coordinator then: crm history lists all; or name a file".to_owned(),
     };
@@ -199,10 +202,12 @@ mod tests {
                 .expect("a cure")
                 .contains("the node that was the coordinator")
         );
-        std::fs::create_dir(saved::folder(data.path())).expect("a folder");
-        let name = saved::Name::parse("pe-warn-3").expect("a name");
-        let packed = saved::pack(Cib::empty().root(), 9, 1_000).expect("memory takes all");
-        std::fs::write(saved::file(data.path(), name), packed).expect("a file is written");
+        std::fs::create_dir(scheduler_inputs::folder(data.path())).expect("a folder");
+        let name = scheduler_inputs::Name::parse("pe-warn-3").expect("a name");
+        let packed =
+            scheduler_inputs::pack(Cib::empty().root(), 9, 1_000).expect("memory takes all");
+        std::fs::write(scheduler_inputs::file(data.path(), name), packed)
+            .expect("a file is written");
         let (asked, told) = past(data.path(), "pe-warn-3").expect("it is there");
         assert_eq!((asked.input.now_s, told.as_str()), (1_000, "pe-warn-3"));
         assert!(!asked.input.sanitized, "a coordinator leaves nothing out");
@@ -214,10 +219,11 @@ mod tests {
                 .contains("the newest is pe-warn-3")
         );
         assert!(missing("seven").message.contains("not a transition"));
-        let older = saved::Name::parse("2").expect("a name");
-        let packed = saved::pack(Cib::empty().root(), 8, 900).expect("memory takes all");
-        std::fs::write(saved::file(data.path(), older), packed).expect("a file is written");
-        let names = saved::list(data.path()).expect("a folder");
+        let older = scheduler_inputs::Name::parse("2").expect("a name");
+        let packed = scheduler_inputs::pack(Cib::empty().root(), 8, 900).expect("memory takes all");
+        std::fs::write(scheduler_inputs::file(data.path(), older), packed)
+            .expect("a file is written");
+        let names = scheduler_inputs::list(data.path()).expect("a folder");
         let (_, before) = past(data.path(), "-1").expect("it is there");
         assert_eq!(before, names[0].to_string(), "the one before the newest");
         assert!(missing("-2").message.contains("not a transition"));

@@ -9,12 +9,12 @@ use crate::{
     cli::{
         access::Access,
         admin::{
-            kept::{self, Kept},
             plan::summary,
+            transition_archive::{self, Kept},
         },
         args::History,
         failure::Failure,
-        saved,
+        scheduler_inputs,
         shell::Shell,
     },
     policy::{Input, schedule},
@@ -42,19 +42,19 @@ pub(crate) struct Line {
 /// Lists the transitions or runs a subcommand.
 pub fn run(shell: &mut Shell, history: History) -> Result<(), Failure> {
     match history.command {
-        Some(past) => super::past::run(shell, past),
+        Some(past) => super::history_inspect::run(shell, past),
         None => list(shell, history.last, history.json),
     }
 }
 
 /// Returns the names of the inputs saved on this node, oldest first.
-pub(super) fn names() -> Result<Vec<saved::Name>, Failure> {
+pub(super) fn names() -> Result<Vec<scheduler_inputs::Name>, Failure> {
     names_in(&Paths::from_env().data)
 }
 
-fn names_in(data: &Path) -> Result<Vec<saved::Name>, Failure> {
-    let folder = saved::folder(data);
-    let names = saved::list(data).map_err(|error| {
+fn names_in(data: &Path) -> Result<Vec<scheduler_inputs::Name>, Failure> {
+    let folder = scheduler_inputs::folder(data);
+    let names = scheduler_inputs::list(data).map_err(|error| {
         let failure = Failure::from(error);
         let text = format!("{}: {failure}", folder.display());
         Failure::new(failure.exit, text).cure(
@@ -73,7 +73,7 @@ pub(super) fn none_kept() -> Failure {
 }
 
 fn none_kept_in(data: &Path) -> Failure {
-    let folder = saved::folder(data);
+    let folder = scheduler_inputs::folder(data);
     let text = format!("no transition is saved in {}", folder.display());
     Failure::new(CrmExit::NO_SUCH, text)
         .cure("transitions are saved on the coordinator; see crm status")
@@ -85,18 +85,18 @@ pub(crate) fn of_all(
     access: &mut dyn Access,
     data: &Path,
     last: usize,
-) -> Result<(Vec<Line>, Vec<kept::Missing>), Failure> {
-    let all = kept::list(access, data, last)?;
+) -> Result<(Vec<Line>, Vec<transition_archive::Missing>), Failure> {
+    let all = transition_archive::list(access, data, last)?;
     // The input may have been overwritten since it was listed.
     let found = all.found.iter().filter_map(|kept| {
-        let saved = kept::read(access, data, kept).ok()?;
+        let saved = transition_archive::read(access, data, kept).ok()?;
         Some(line(kept, &saved).1)
     });
     Ok((found.collect(), all.missing))
 }
 
 /// Summarizes one transition saved on `node`.
-pub(crate) fn of_one(node: &str, saved: &saved::Saved) -> Line {
+pub(crate) fn of_one(node: &str, saved: &scheduler_inputs::Saved) -> Line {
     let kept = Kept {
         kept_ms: 0,
         name: saved.name,
@@ -149,7 +149,7 @@ pub(super) fn words(deed: &str) -> impl Iterator<Item = &str> {
 
 fn lines(shell: &mut Shell, last: usize) -> Result<Vec<Line>, Failure> {
     let data = &Paths::from_env().data;
-    let all = kept::list(&mut *shell.access, data, last)?;
+    let all = transition_archive::list(&mut *shell.access, data, last)?;
     for missing in &all.missing {
         shell.warn(&missing.to_string());
     }
@@ -158,7 +158,7 @@ fn lines(shell: &mut Shell, last: usize) -> Result<Vec<Line>, Failure> {
     }
     let mut lines = Vec::new();
     for kept in &all.found {
-        match kept::read(&mut *shell.access, data, kept) {
+        match transition_archive::read(&mut *shell.access, data, kept) {
             Ok(saved) => {
                 let (time_s, mut line) = line(kept, &saved);
                 line.deeds.retain(|deed| shell.past.shows(deed));
@@ -174,7 +174,7 @@ fn lines(shell: &mut Shell, last: usize) -> Result<Vec<Line>, Failure> {
 }
 
 /// Returns the start time and summary of a saved transition.
-pub(super) fn line(kept: &Kept, saved: &saved::Saved) -> (i64, Line) {
+pub(super) fn line(kept: &Kept, saved: &scheduler_inputs::Saved) -> (i64, Line) {
     let cib = &saved.cib;
     let now_s = cib.get("execution-date").and_then(|text| text.parse().ok());
     let now_s = now_s.unwrap_or(0);

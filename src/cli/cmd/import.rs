@@ -8,12 +8,11 @@ use serde_json::{Value, json};
 use crate::{
     blocks,
     cli::{
-        args,
+        args, decode,
         failure::Failure,
         import::{self, Broken, Import, Source, Surroundings},
-        saved,
+        scheduler_inputs,
         shell::Shell,
-        written,
     },
     rpc::Paths,
     terms::CrmExit,
@@ -118,7 +117,7 @@ fn source(word: &str, kind: Option<import::Kind>) -> Result<Source, Failure> {
     let bytes = bytes
         .and_then(|bytes| {
             if bytes.starts_with(b"BZh") {
-                saved::unpack(&bytes)
+                scheduler_inputs::unpack(&bytes)
             } else {
                 Ok(bytes)
             }
@@ -143,7 +142,7 @@ fn source(word: &str, kind: Option<import::Kind>) -> Result<Source, Failure> {
 
 /// Decodes a file to text, whatever its encoding.
 fn text(file: &str, bytes: &[u8]) -> Result<blocks::Text, Failure> {
-    let written = written::read(file, bytes)?;
+    let written = decode::read(file, bytes)?;
     Ok(blocks::Text {
         file: file.to_owned(),
         text: written.text.into_owned(),

@@ -4,10 +4,10 @@ use crate::{
     cli::{
         admin::{
             attribute::{self, Place},
-            by_hand::{self, Subject, Task},
             facts::facts_of,
             object::Set,
             resource::no_resource,
+            run_agent::{self, Subject, Task},
         },
         args::Maintenance,
         failure::Failure,
@@ -26,7 +26,7 @@ pub(crate) fn run(shell: &mut Shell, command: Maintenance) -> Result<(), Failure
     };
     let value = if on { "true" } else { "false" };
     if let Some(id) = id {
-        return super::rivals::set_meta(shell, &[id], "maintenance", value);
+        return super::conflicting_attributes::set_meta(shell, &[id], "maintenance", value);
     }
     whole(shell, value)?;
     shell.settle(true)
@@ -72,7 +72,7 @@ fn by_hand(shell: &mut Shell, id: &str, action: &str) -> Result<(), Failure> {
 /// Runs a resource's agent locally and prints the result.
 pub(crate) fn run_agent(shell: &mut Shell, id: &str, task: Task) -> Result<(), Failure> {
     let subject = Subject::resource(&mut *shell.access, id, task, false)?;
-    let ran = by_hand::run(subject, task, None)?;
+    let ran = run_agent::run(subject, task, None)?;
     shell.say(&show::by_hand(&ran))?;
     ran.result()
 }

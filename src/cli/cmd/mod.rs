@@ -8,28 +8,32 @@ pub mod cib;
 pub mod cluster;
 pub(crate) mod commit;
 pub mod configure;
-mod copies;
+mod configure_item;
+mod confirm_fencing;
+mod conflicting_attributes;
 pub mod doctor;
 pub mod drill;
 mod edit;
-pub(crate) mod elsewhere;
 pub(crate) mod events;
 pub mod explain;
 pub mod history;
+pub mod history_inspect;
 pub mod import;
 pub(crate) mod maintenance;
 pub mod node;
-mod one;
-pub mod past;
 mod plan;
 pub(crate) mod ra;
 pub mod resource;
-mod rivals;
 mod secret;
+mod shadow;
 pub mod simulate;
 pub(crate) mod site;
 pub mod status;
 mod trace;
 pub(crate) mod undo;
-mod vouch;
+pub(crate) mod unsupported;
 pub mod watch;
+
+// Released library paths.
+#[doc(hidden)]
+pub use history_inspect as past;

@@ -3,10 +3,10 @@
 use crate::{
     cli::{
         admin::{
+            conflicts::{self, Asked},
             facts::facts_of,
             node::{self, known, local_name, no_node},
             object::{self, Set},
-            rivals::{self, Asked},
         },
         args::Node,
         failure::Failure,
@@ -55,7 +55,7 @@ pub fn run(shell: &mut Shell, command: Node) -> Result<(), Failure> {
         Node::Fence { node } => fence(shell, &node),
         Node::Clearstate { node, how } => {
             known(&mut *shell.access, &node)?;
-            super::vouch::confirm(shell, node, &how)
+            super::confirm_fencing::confirm(shell, node, &how)
         }
         Node::Attribute { words } => words_of(shell, Kind::Set(Set::Params), &words),
         Node::Utilization { words } => words_of(shell, Kind::Set(Set::Utilization), &words),
@@ -140,9 +140,9 @@ fn maintenance(shell: &mut Shell, node: Option<String>, on: bool) -> Result<(), 
     let mut gone = Vec::new();
     if on {
         let root = shell.cib()?.into_root();
-        gone = super::rivals::given_up(shell, &root, Asked::Node(&node))?;
+        gone = super::conflicting_attributes::given_up(shell, &root, Asked::Node(&node))?;
     }
-    let changed = rivals::set_maintenance(&mut *shell.access, &node, on, &gone)?;
+    let changed = conflicts::set_maintenance(&mut *shell.access, &node, on, &gone)?;
     shell.settle(changed)
 }
 

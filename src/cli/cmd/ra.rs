@@ -4,7 +4,7 @@ use crate::{
     cli::{
         admin::{
             agents,
-            by_hand::{self, Subject, Task},
+            run_agent::{self, Subject, Task},
         },
         args::Ra,
         failure::Failure,
@@ -67,13 +67,13 @@ pub(crate) fn run(shell: &mut Shell, command: &Ra) -> Result<(), Failure> {
                 [.., kind] => (None, *kind),
                 [] => (None, ""),
             };
-            let params = params.iter().map(|text| by_hand::parameter(text));
+            let params = params.iter().map(|text| run_agent::parameter(text));
             let params: Vec<(String, String)> = params.collect::<Result<_, _>>()?;
             let mut subject = Subject::agent(parts[0], provider, kind)?;
             for (name, value) in &params {
                 subject.set(name, value);
             }
-            let ran = by_hand::run(subject, Task::Validate, None)?;
+            let ran = run_agent::run(subject, Task::Validate, None)?;
             shell.say(&show::by_hand(&ran))?;
             ran.result()
         }

@@ -6,7 +6,7 @@ use crate::{
         admin::{
             attribute,
             facts::{facts_of, known_node},
-            failures::Failures,
+            fail_count::Failures,
             moves::{self, Aim, end_after, usual_end},
             node::no_node,
             object::{self, Set},
@@ -69,7 +69,7 @@ pub fn run(shell: &mut Shell, command: Resource) -> Result<(), Failure> {
 
 /// Sets a meta attribute on several resources at once.
 fn meta(shell: &mut Shell, ids: &[String], name: &str, value: &str) -> Result<(), Failure> {
-    super::rivals::set_meta(shell, ids, name, value)
+    super::conflicting_attributes::set_meta(shell, ids, name, value)
 }
 
 fn role(shell: &mut Shell, id: &str, role: &str) -> Result<(), Failure> {

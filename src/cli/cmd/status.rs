@@ -12,11 +12,11 @@ use crate::{
     cli::{
         access::{self, Access},
         admin::{
-            changes::wishes,
             cluster::{coordinator, quorate},
+            config_history::wishes,
             facts::facts_of,
         },
-        analysis::{takeover, trouble},
+        analysis::{problems, takeover},
         args::{Status, StatusWord},
         failure::Failure,
         shell::Shell,
@@ -124,7 +124,7 @@ pub(crate) fn value(access: &mut dyn Access) -> Result<Value, Failure> {
     value["moves"] = show::move_values(&wishes, clock::wall_s()).into();
     let trial = cluster.as_ref().and_then(|cluster| cluster.trial.as_ref());
     value["trial"] = serde_json::to_value(trial).unwrap_or_default();
-    show::exact::beside(&mut value);
+    show::json_fields::beside(&mut value);
     Ok(value)
 }
 
@@ -185,8 +185,8 @@ pub(crate) fn page(
             page.entry(0, &paths(cluster));
         }
     }
-    let troubles = trouble::troubles(cib, facts, cluster);
-    if let Some(list) = trouble::list(&troubles) {
+    let troubles = problems::troubles(cib, facts, cluster);
+    if let Some(list) = problems::list(&troubles) {
         page.space();
         page.entry(0, &list);
     }
@@ -419,7 +419,7 @@ pub(crate) fn as_json(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>)
                 "by": one.by,
                 "text": one.text,
                 "proof": one.proof,
-                "proven": one.proof.as_deref().map(show::exact::proven),
+                "proven": one.proof.as_deref().map(show::json_fields::proven),
             })
         })
     };
@@ -468,7 +468,7 @@ pub(crate) fn as_json(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>)
         "nodes": nodes,
         "resources": facts.top.iter().map(|rsc| resource(facts, *rsc)).collect::<Vec<_>>(),
         "failures": failures,
-        "troubles": trouble::troubles(cib, facts, cluster).into_iter().map(|one| json!({
+        "troubles": problems::troubles(cib, facts, cluster).into_iter().map(|one| json!({
             "what": one.what,
             "why": one.why,
             "look": one.look,
@@ -519,7 +519,7 @@ fn resource(facts: &Facts, rsc: RscIdx) -> Value {
     if let (Some(object), Value::Object(more)) = (value.as_object_mut(), more) {
         object.extend(more);
     }
-    if let Some((name, states)) = show::balanced::values(facts, rsc) {
+    if let Some((name, states)) = show::virtual_server::values(facts, rsc) {
         value[name] = states;
     }
     value

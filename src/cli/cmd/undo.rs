@@ -5,7 +5,7 @@ use crate::{
     cli::{
         admin::{
             agent_state,
-            changes::{configuration, entries, entry, with_nodes_of},
+            config_history::{configuration, entries, entry, with_nodes_of},
         },
         args::Undo,
         failure::Failure,

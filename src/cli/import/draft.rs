@@ -7,8 +7,8 @@ use crate::language::{
 };
 use crate::xml::Element;
 
+use super::handover;
 use super::note::{Broken, Note, Place, Verdict};
-use super::replace;
 
 /// The import result under construction.
 #[derive(Debug, Default)]
@@ -203,7 +203,7 @@ impl Import {
     pub(crate) fn put_into(&self, document: &mut Document) -> Result<Vec<String>, Broken> {
         let mut changed = document.clone();
         let stopped =
-            replace::put(&mut changed, &self.objects).map_err(|error| self.wrong(error))?;
+            handover::put(&mut changed, &self.objects).map_err(|error| self.wrong(error))?;
         *document = changed;
         Ok(stopped)
     }

@@ -7,13 +7,13 @@ mod cib;
 mod corosync;
 mod crm;
 mod draft;
+mod handover;
 mod keepalived;
 mod kind;
 mod note;
 mod options;
 mod plugins;
 mod quotes;
-mod replace;
 
 pub(crate) use draft::Import;
 pub(crate) use kind::Kind;

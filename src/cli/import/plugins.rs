@@ -1,7 +1,7 @@
 //! Detects unsupported resources: cluster-glue plugins and resources that require Corosync.
 
 use crate::{
-    cli::admin::{corosync, plugins},
+    cli::admin::{corosync, glue_plugins},
     xml::Element,
 };
 
@@ -21,7 +21,7 @@ pub(super) fn tell(at: &Place, element: &Element, draft: &mut Draft) -> bool {
             continue;
         }
         let instead = match device.get("class") {
-            Some("stonith") => plugins::instead(kind),
+            Some("stonith") => glue_plugins::instead(kind),
             _ => None,
         };
         let Some(instead) = instead else {

@@ -1,12 +1,12 @@
 //! Constraints that keep a resource off a node. (rules/simulation §6.5)
 
+use super::options::Wanted;
 use super::page::Entry;
-use super::wanted::Wanted;
 use super::xml::yes_no;
 use crate::policy::NodeIdx;
+use crate::policy::causes::Cause;
 use crate::policy::constraints::{self, Location, RoleFilter};
 use crate::policy::facts::Facts;
-use crate::policy::report::Cause;
 use crate::terms::Score;
 use crate::xml::Element;
 

@@ -4,7 +4,7 @@ use similar::TextDiff;
 
 use crate::{
     cib::config::constraint::ENDS,
-    cli::admin::changes::author,
+    cli::admin::config_history::author,
     language::{Document, Secrets},
     raft::HistoryEntry,
     terms::DateTime,

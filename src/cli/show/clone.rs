@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use super::{
-    balanced,
     nodes::bracketed,
+    options::{Wanted, is_active},
     page::Entry,
     resources::{entry, is_disabled, management, masked_probe, shown_role, suffix},
-    wanted::{Wanted, is_active},
+    virtual_server,
 };
 use crate::policy::facts::Facts;
 use crate::policy::{NodeIdx, RscIdx};
@@ -34,7 +34,7 @@ pub(super) fn clone_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option
         }
     }
     if wanted.states {
-        let states = balanced::below(facts, rsc).into_iter();
+        let states = virtual_server::below(facts, rsc).into_iter();
         entries.extend(states.map(Entry::Item));
     }
     let nothing_known =

@@ -3,8 +3,8 @@
 
 use std::cmp::Reverse;
 
+use super::options::Wanted;
 use super::page::Entry;
-use super::wanted::Wanted;
 use crate::fencer::{A_HUMAN, Action, Record, State};
 use crate::rpc::ClusterStatus;
 use crate::xml::Element;

@@ -1,8 +1,8 @@
 //! Formats the operation history and fail counts of each resource on each node.
 //! (rules/simulation §6.2)
 
+use super::options::Wanted;
 use super::page::Entry;
-use super::wanted::Wanted;
 use crate::policy::facts::{Facts, FailQuery, HistoryEntry, HistoryOp};
 use crate::policy::{NodeIdx, RscIdx};
 use crate::terms::{OcfExit, Verb};

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::page::Entry;
-use crate::{cli::admin::changes::Wish, terms::span};
+use crate::{cli::admin::config_history::Wish, terms::span};
 
 /// `Temporary Placement`.
 pub fn move_list(wishes: &[Wish], now_s: i64) -> Option<Entry> {

@@ -1,9 +1,9 @@
 //! Formats the node list: notable nodes on their own lines, the others grouped by state.
 //! (rules/simulation §4)
 
+use super::options::Wanted;
 use super::page::Entry;
 use super::resources::primitive_entry;
-use super::wanted::Wanted;
 use crate::policy::facts::{Facts, NodeKind, options::HealthStrategy};
 use crate::policy::{NodeIdx, RscIdx};
 use crate::terms::Score;

@@ -1,7 +1,7 @@
 //! Formats votes, quorum and members as `corosync-quorumtool` does.
 
 use crate::{
-    cli::{admin::ring::Ring, failure::Failure},
+    cli::{admin::membership::Ring, failure::Failure},
     clock,
     raft::Member,
     terms::{CrmExit, DateTime, NodeId},

@@ -1,10 +1,11 @@
 //! Formats the resource list; clones are in their own file. (rules/simulation §5)
 
 use super::{
-    balanced, brief,
+    brief,
     clone::clone_entry,
+    options::{Wanted, is_active, parts_of},
     page::Entry,
-    wanted::{Wanted, is_active, parts_of},
+    virtual_server,
 };
 use crate::{
     policy::{
@@ -83,7 +84,7 @@ pub(super) fn primitive_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Op
     // For clones, the status is shown on separate lines.
     let is_alone = facts.rscs[facts.top_of(rsc)].clone_facts().is_none();
     if let Some(node) = node.filter(|_| wanted.states && is_alone)
-        && let Some(state) = balanced::state_on(facts, rsc, node)
+        && let Some(state) = virtual_server::state_on(facts, rsc, node)
     {
         line.push_str(&format!(", {state}"));
     }

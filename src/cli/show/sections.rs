@@ -1,8 +1,8 @@
 //! The remaining status sections: node attributes, failures and tickets. (rules/simulation §6)
 
+use super::options::Wanted;
 use super::page::Entry;
 use super::resources::is_masked;
-use super::wanted::Wanted;
 use crate::{
     policy::{
         NodeIdx, RscIdx,

@@ -2,11 +2,11 @@
 
 use super::{
     failed_actions, node_attributes, node_list, operations,
+    options::{Wanted, parts},
     page::Entry,
     resource_list,
     resources::is_disabled,
     tickets,
-    wanted::{Wanted, parts},
 };
 use crate::{policy::facts::Facts, terms::Role};
 

@@ -4,8 +4,8 @@
 use super::{
     clone::configured_role,
     nodes::{Health, feature_set, health},
+    options::{Wanted, is_active, parts_of},
     resources::{description, is_disabled, pending_word, shown_role},
-    wanted::{Wanted, is_active, parts_of},
 };
 use crate::policy::facts::{Facts, Kind, NodeKind, Ticket};
 use crate::policy::{NodeIdx, RscIdx};

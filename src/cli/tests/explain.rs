@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::session_on;
-use crate::cli::saved;
+use crate::cli::scheduler_inputs;
 use crate::xml::{Limits, parse};
 
 /// A three-node cluster with a fence device on h1. Each resource in `running` is started on the
@@ -271,7 +271,7 @@ fn a_saved_transition_is_explained_as_it_was() {
     let file = folder.path().join("pe-input-7.bz2");
     std::fs::write(
         &file,
-        saved::pack(&cib, 3, 1_600_000_000).expect("memory takes all"),
+        scheduler_inputs::pack(&cib, 3, 1_600_000_000).expect("memory takes all"),
     )
     .expect("a file");
     let shown = file.display().to_string();

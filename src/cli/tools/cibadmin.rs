@@ -13,7 +13,7 @@ use crate::{
     xml::{Element, Limits, XPath, digest, parse, write},
 };
 
-use super::access::{self, Style};
+use super::show_access::{self, Style};
 
 const OPTIONS: &[(char, &str, bool)] = &[
     ('?', "help", false),
@@ -244,7 +244,7 @@ fn show_access(tool: &mut Tool, cib: &Cib, command: &Command, style: Style) -> R
         Target::XPath(xpath) => places(root, xpath)?,
     };
     let heads = command.flags.no_children;
-    let text = access::render(root, user, &acl.rights(root), style, &places, heads);
+    let text = show_access::render(root, user, &acl.rights(root), style, &places, heads);
     if style == Style::Color && !tool.xml() {
         return Ok(tool.out.paint(&text)?);
     }

@@ -7,7 +7,7 @@ use crate::{
     cib::{config::chains, upgrade},
     cli::{
         access,
-        analysis::check,
+        analysis::validate,
         failure::Failure,
         tools::{
             options::{Options, help, version},
@@ -76,10 +76,10 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     // Upgrade first, as the cluster would.
     let root = upgrade::to_check(&root);
     chains::check(&root).map_err(|chain| Failure::new(CrmExit::CONFIG, chain.to_string()))?;
-    let found = check::without_agents(&root, !live);
+    let found = validate::without_agents(&root, !live);
     if verbose && !quiet {
         // The cluster accepts these, so they are only warnings.
-        for doubt in check::unreadable(&root, None, !live) {
+        for doubt in validate::unreadable(&root, None, !live) {
             tool.error(&format!("warning: {}", doubt.text));
         }
     }

@@ -3,33 +3,37 @@
 //! Outputs: the same output and exit codes.
 //! Side effects: the same as `cli`.
 
-mod access;
-pub mod admin;
+pub mod attrd_updater;
 pub mod attribute;
 pub mod cibadmin;
 pub mod codes;
 pub(crate) mod corosync;
 pub mod crm_mon;
 pub mod crm_verify;
+pub mod crmadmin;
 pub mod daemon;
 pub mod diff;
-mod glossary;
 pub mod iso8601;
 pub mod node;
+mod option_help;
 pub(crate) mod options;
 pub mod report;
 pub mod resource;
 pub mod rule;
 pub mod shadow;
+mod show_access;
 pub mod standby;
 pub mod stonith_admin;
 pub mod ticket;
 pub(crate) mod tool;
-pub mod updater;
 
 // Released library paths.
 #[doc(hidden)]
+pub use attrd_updater as updater;
+#[doc(hidden)]
+pub use crmadmin as admin;
+#[doc(hidden)]
 pub use {
-    crate::cli::table::{called_as, names},
+    crate::cli::dispatch::{called_as, names},
     tool::Tool,
 };

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use crate::cli::failure::Failure;
 
-use super::{glossary, tool::Tool};
+use super::{option_help, tool::Tool};
 
 /// Prints the `--version` output; clients parse the second word.
 pub(crate) fn version(tool: &mut Tool) -> Result<(), Failure> {
@@ -34,7 +34,7 @@ pub(crate) fn help(
         };
         let value = if *value { "=VALUE" } else { "" };
         let option = format!("{short}--{long}{value}");
-        let text = glossary::text(name, long);
+        let text = option_help::text(name, long);
         writeln!(tool.out, "  {option:<30}  {text}")?;
     }
     Ok(())

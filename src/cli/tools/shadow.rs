@@ -15,7 +15,7 @@ use crate::{
     cli::{
         access,
         admin::shadow,
-        dialect,
+        api_version,
         failure::Failure,
         show::xml::text_element,
         tools::{
@@ -108,7 +108,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             // active.
             let unused = access::active_shadow().is_none();
             let there = access::shadow_file(OsStr::new(&name)).exists();
-            let plain = active_is(&name) && !dialect::is_todays() || unused && there;
+            let plain = active_is(&name) && !api_version::is_todays() || unused && there;
             meant(&name, asked.force || plain, what, "the shadow copy")?;
             shadow::renew(&mut *tool.access, &name)?;
             created(tool, &name, &asked)

@@ -2,7 +2,7 @@
 
 use crate::{
     cli::{
-        admin::{failures::Failures, node::local_node, object},
+        admin::{fail_count::Failures, node::local_node, object},
         failure::Failure,
         tools::{
             attribute,

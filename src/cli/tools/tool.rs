@@ -7,7 +7,7 @@
 use std::io::Write;
 
 use crate::{
-    cli::{access::Access, dialect, failure::Failure, out::Out, show},
+    cli::{access::Access, api_version, failure::Failure, out::Out, show},
     terms::CrmExit,
     xml::{Element, write},
 };
@@ -147,7 +147,7 @@ impl Tool {
             let answer = std::mem::take(&mut self.answer);
             let document =
                 show::xml::envelope(&answer.request, answer.elements, exit, &answer.errors);
-            let document = dialect::spoken_here(document);
+            let document = api_version::spoken_here(document);
             self.out
                 .write_all(write::pretty(&document).as_bytes())
                 .and_then(|()| self.out.flush())

@@ -3,7 +3,7 @@
 //!
 //! Each explanation identifies the resources that it affects in a case. These, and everything
 //! linked to them by constraints, are excluded on both sides; the rest must match. Some differences
-//! are single graph rows with no other effect; these are removed individually (`rows.rs`).
+//! are single graph rows with no other effect; these are removed individually (`graph_rows.rs`).
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use crate::xml::Element;
 
 use super::Answer;
 use super::case::{Case, Tops, of_summary};
-use super::reasons::{EXPLAINED, Explained};
-use super::rows::{join, of_action, split, without_probes};
+use super::graph_rows::{join, of_action, split, without_probes};
+use super::known_changes::{EXPLAINED, Explained};
 
 impl Case<'_> {
     /// Returns the explanation that accounts for all differences; `None` if even all of them

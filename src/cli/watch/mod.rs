@@ -4,19 +4,19 @@
 //! with rule sections.
 //! Side effects: none; pure.
 
-mod answer;
 mod case;
+mod decision;
 mod explained;
-mod memory;
-mod reasons;
-mod rows;
-mod seen;
-mod words;
+mod graph_rows;
+mod known_changes;
+mod legacy_options;
+mod observed;
+mod tracker;
 
-pub use answer::Answer;
-pub(crate) use answer::Difference;
 pub use case::Case;
-pub(crate) use memory::{Memory, News};
-pub use rows::rows;
-pub(crate) use seen::Seen;
-pub use words::in_older_words;
+pub use decision::Answer;
+pub(crate) use decision::Difference;
+pub use graph_rows::rows;
+pub use legacy_options::in_older_words;
+pub(crate) use observed::Seen;
+pub(crate) use tracker::{Memory, News};

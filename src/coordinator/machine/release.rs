@@ -8,7 +8,7 @@ use super::*;
 use crate::cib::status::node_state::{NodeState, Place};
 use crate::cib::status::record;
 use crate::coordinator::ownership::{self, Owner};
-use crate::coordinator::vocab::Lapse;
+use crate::coordinator::types::Lapse;
 use crate::xml::Element;
 
 impl Lapse {

@@ -3,7 +3,7 @@
 use super::*;
 use crate::cib::status::node_state::NodeState;
 use crate::coordinator::ownership;
-use crate::coordinator::vocab::Startup;
+use crate::coordinator::types::Startup;
 use crate::xml::Element;
 
 /// The attribute of a `node_state` that identifies the boot of its machine.

@@ -5,10 +5,10 @@
 //! every node.
 //! Side effects: none.
 
+mod acl_responses;
 mod apply;
 mod command;
 mod error;
-mod held;
 mod ops;
 mod sections;
 mod version;
@@ -22,10 +22,10 @@ pub mod upgrade;
 
 use serde::{Deserialize, Serialize};
 
+pub use acl_responses::{is_change, preview};
 pub use apply::{Applied, Preview, apply, apply_by, apply_to_file, query};
 pub use command::{Command, Flags, Op, Origin, Target};
 pub use error::{Error, Violation};
-pub use held::{is_change, preview};
 pub use patch::{Change, Patch};
 pub use version::Version;
 

@@ -1,9 +1,9 @@
 //! The difference between two CIBs, as a value and as the XML that clients exchange (patch format
 //! 2). // rules/cluster §3
 
+mod application;
 mod diff;
-mod fit;
-mod text;
+mod xml;
 
 use std::fmt::Write;
 
@@ -109,7 +109,7 @@ impl<'de> Deserialize<'de> for Patch {
 
 /// Resolves a path to child indexes, if the element exists.
 pub(super) fn locate(root: &Element, path: &str) -> Option<Vec<usize>> {
-    fit::locate(root, path).ok().flatten()
+    application::locate(root, path).ok().flatten()
 }
 
 /// Returns an element's path, given its parent's path.

@@ -3,9 +3,9 @@
 //! preserved.
 
 mod delete;
-mod follow;
-mod kept;
-mod places;
+mod index;
+mod preserve;
+mod redirect_constraints;
 mod rename;
 mod tree;
 
@@ -17,14 +17,15 @@ use std::{
 use crate::xml::Element;
 
 use super::{
+    equivalence,
     error::SyntaxError,
     ids,
     parse::{MEMBER, Object, Place},
     print::print_object,
-    same, secret,
+    secret,
 };
-pub use follow::Followed;
-use places::Places;
+use index::Places;
+pub use redirect_constraints::Followed;
 use tree::{merged, path_to, remove_resources, resources, store};
 
 /// How a statement treats an existing object with the same id.
@@ -188,14 +189,14 @@ impl Document {
         Some(print_object(
             place,
             element,
-            &same::referenced(&self.configuration),
+            &equivalence::referenced(&self.configuration),
             &self.nodes(),
         ))
     }
 
     /// Prints the objects that `wanted` accepts as statements.
     pub fn show(&self, wanted: impl Fn(Place, &Element) -> bool) -> String {
-        let referenced = same::referenced(&self.configuration);
+        let referenced = equivalence::referenced(&self.configuration);
         let nodes = self.nodes();
         let objects = self
             .objects()
@@ -211,7 +212,7 @@ impl Document {
         let old = self.configuration.clone();
         let written = ids_of(&objects);
         self.put_each(objects, mode)?;
-        if kept::keep(&mut self.configuration, &old, &written) {
+        if preserve::keep(&mut self.configuration, &old, &written) {
             self.look_again();
         }
         Ok(())
@@ -237,7 +238,8 @@ impl Document {
             .collect();
         self.together = Together::of(&objects);
         if let Some(constraints) = self.configuration.child("constraints") {
-            self.together.bound = follow::named(constraints, &self.together.constraints);
+            self.together.bound =
+                redirect_constraints::named(constraints, &self.together.constraints);
         }
         // Add contained and referenced objects first, regardless of statement order.
         let (collective, plain): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| {
@@ -310,8 +312,8 @@ impl Document {
         let lent: Vec<Object> = lent.collect();
         self.look_again();
         self.put_each(lent, Mode::Define)?;
-        kept::keep(&mut self.configuration, &old.configuration, &written);
-        kept::keep_order(&mut self.configuration, &old.configuration);
+        preserve::keep(&mut self.configuration, &old.configuration, &written);
+        preserve::keep_order(&mut self.configuration, &old.configuration);
         self.look_again();
         Ok(())
     }
@@ -585,7 +587,7 @@ impl Document {
             }
             self.together.bound.insert(collective.to_owned());
             let except = &self.together.constraints;
-            let followed = follow::follow(constraints, member, collective, except);
+            let followed = redirect_constraints::follow(constraints, member, collective, except);
             self.followed.extend(followed);
         }
         if constraints.nodes().len() != before {

@@ -6,22 +6,22 @@
 //! Side effects: none.
 
 mod document;
+mod equivalence;
 mod error;
 mod ids;
 mod lex;
 mod parse;
 mod print;
-mod same;
 pub mod secret;
 
 pub use document::{Document, Followed, Mode};
+pub use equivalence::differences;
 pub use error::{SyntaxError, meant};
 pub use lex::{Statement, Word, statements};
 pub use parse::{
     KEYWORDS, Object, Place, SECTIONS, is_id, parse_all, parse_statement, split_score,
 };
 pub use print::{print_object, value_text};
-pub use same::differences;
 pub use secret::{Secrets, WORDS as SECRET_WORDS};
 
 #[cfg(test)]

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use crate::xml::{Element, write};
 
 use super::{
+    equivalence::same,
     ids,
     parse::{MEMBER, Place, parse_all},
-    same::same,
 };
 use parts::{
     agent_text, attributes, expression, is_member, own_id, pair, resources, role, rules_first,

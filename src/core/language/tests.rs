@@ -343,7 +343,7 @@ proptest! {
         let referenced = std::collections::BTreeSet::new();
         let printed = print_object(Place::Resource, &element, &referenced, &[]);
         let read = parse_all(&printed).expect("what we print is readable").remove(0);
-        prop_assert!(super::same::same(&read.element, &element, &referenced), "{printed}");
+        prop_assert!(super::equivalence::same(&read.element, &element, &referenced), "{printed}");
     }
 
     #[test]

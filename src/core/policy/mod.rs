@@ -7,12 +7,12 @@
 //! It runs in six steps, each with its own output that is immutable once the next step starts:
 //! facts -> constraints -> assign -> actions -> ordering -> emit.
 
+pub mod causes;
 pub mod index;
 pub mod input;
 pub mod nodeset;
 pub mod nodetable;
 pub mod nvtable;
-pub mod report;
 
 pub mod facts;
 
@@ -26,8 +26,8 @@ pub mod ordering;
 
 pub mod emit;
 
+mod collect_causes;
 mod schedule;
-mod why;
 
 mod devices;
 mod sets;
@@ -44,3 +44,7 @@ pub use nvtable::NvTable;
 pub use schedule::{Outcome, decide, schedule, schedule_again};
 pub use sets::SetsAt;
 pub use task::{Task, Tasks};
+
+// Released library paths.
+#[doc(hidden)]
+pub use causes as report;

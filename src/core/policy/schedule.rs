@@ -1,11 +1,11 @@
 //! Runs the six scheduler steps and combines their results.
 
 use super::actions::plan::Plan;
+use super::causes::{Causes, ScoreLine, Warning, Whom};
 use super::emit::{self, SummaryLine};
 use super::facts::{self, Facts, Kept};
 use super::input::Input;
-use super::report::{Causes, ScoreLine, Warning, Whom};
-use super::{NodeIdx, RscIdx, actions, assign, constraints, ordering, why};
+use super::{NodeIdx, RscIdx, actions, assign, collect_causes, constraints, ordering};
 use crate::cib::upgrade;
 use crate::graph::{ActionId, Drawing, Graph};
 use crate::xml::Element;
@@ -35,7 +35,7 @@ impl Outcome {
     /// Describes the plan's action with this id, or returns `None` if there is none.
     #[must_use]
     pub fn whom(&self, action: ActionId) -> Option<Whom> {
-        why::whom(&self.plan, action)
+        collect_causes::whom(&self.plan, action)
     }
 
     /// Returns a drawing of the plan. `all` includes optional actions; `numbers` adds action ids.
@@ -92,7 +92,7 @@ pub fn decide(facts: Facts, cib: &Element, input: &Input) -> Outcome {
         ..Causes::default()
     };
     if input.causes {
-        why::collect(&mut causes, &facts, &plan);
+        collect_causes::collect(&mut causes, &facts, &plan);
     }
     Outcome {
         graph,

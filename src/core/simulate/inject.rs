@@ -5,7 +5,7 @@ use std::fmt;
 
 use thiserror::Error;
 
-use super::draft::{Draft, Error, History};
+use super::working_cib::{Draft, Error, History};
 use crate::policy::facts::{Facts, Rsc};
 use crate::terms::{OpKey, RscId, Verb};
 

@@ -3,13 +3,13 @@
 //! Outputs: the resulting CIB, and every step as a value with its text.
 //! Side effects: none (pure).
 
-mod draft;
-mod forget;
+mod cleanup;
+mod execution;
 mod inject;
-mod pretend;
 mod render;
+mod working_cib;
 
-pub use draft::{Draft, Error, History};
+pub use execution::{Ending, Executed, Known, Step, execute};
 pub use inject::{BadSpec, Injections, Modification, OpSpec, inject};
-pub use pretend::{Ending, Executed, Known, Step, execute};
 pub use render::step_text;
+pub use working_cib::{Draft, Error, History};

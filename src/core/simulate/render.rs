@@ -1,6 +1,6 @@
 //! Human-readable text for the steps of a simulated transition. (rules/simulation §9.3)
 
-use super::pretend::Step;
+use super::execution::Step;
 
 /// Formats a step as one line.
 pub fn step_text(step: &Step) -> String {

@@ -6,8 +6,8 @@
 //! numbers, and a subtree is a range. Evaluation cost is bounded, because any user who may query
 //! can submit an expression.
 
-mod direct;
 mod eval;
+mod fast_path;
 mod parse;
 
 use super::Element;
@@ -67,7 +67,7 @@ impl XPath {
 
     /// All matches in the document of this root, in document order.
     pub fn select<'a>(&self, root: &'a Element) -> Result<Vec<Match<'a>>, XPathError> {
-        if let Some(found) = direct::select(&self.expr, root) {
+        if let Some(found) = fast_path::select(&self.expr, root) {
             return Ok(found);
         }
         let document = eval::Document::new(root);

@@ -24,14 +24,14 @@
 //!   router ──── lease, a few times per lease ────────►
 //! ```
 
-mod end;
-mod feeder;
+mod client;
+mod event_loop;
 mod journal;
-mod listen;
 pub(super) mod process;
-mod sight;
-mod slots;
+mod sbd_poller;
+mod sbd_state;
 mod stopping;
+mod sysrq;
 mod watch;
 mod watchdog;
 
@@ -45,12 +45,12 @@ use crate::node::stop_plan::StopStep;
 use crate::terms::{AgentName, RscId};
 
 pub use crate::node::Lease;
-pub use feeder::Feeder;
-pub(super) use feeder::Renewals;
+pub use client::Feeder;
+pub(super) use client::Renewals;
+pub use event_loop::run;
 pub(super) use journal::Journal;
-pub use listen::run;
-pub use sight::SharedDisk;
-pub use slots::Slots;
+pub use sbd_poller::Slots;
+pub use sbd_state::SharedDisk;
 #[cfg(any(debug_assertions, feature = "simulation"))]
 pub(super) use watch::{Verdict, Watch};
 pub use watchdog::{Dog, Look, Wanted};

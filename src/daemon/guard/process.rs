@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
-use super::listen::{self, Job};
+use super::event_loop::{self, Job};
 use super::stopping::{self, Progress};
 use super::{Feeder, Slots, Wanted, is_there, socket_of};
 use crate::clock::Mono;
@@ -94,7 +94,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
         if let Err(e) = process::favour_this_thread() {
             tracing::debug!("the guard runs without real-time scheduling: {e}");
         }
-        listen::serve(&socket, watchdog.as_ref(), journal.as_deref(), |job| {
+        event_loop::serve(&socket, watchdog.as_ref(), journal.as_deref(), |job| {
             // The guard is in the daemon's cgroup, so it finds those of resources there.
             let groups = ControlGroup::base(node.as_str());
             let deadlines = stopping::deadlines(&job.tasks);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::sync::watch;
 
-use super::listen::Job;
+use super::event_loop::Job;
 use super::watch::Task;
 use crate::clock::Mono;
 use crate::executor::agent::{Place, systemd};
@@ -107,7 +107,7 @@ pub(super) fn carry_out(place: &Place, register: &Path, job: &Job, progress: &Se
 
 fn kill_remains(place: &Place, resources: Vec<&str>) {
     let groups = ControlGroup::base(place.node.as_str());
-    executor::shell::kill_what_is_left(groups.as_ref(), &place.node, resources);
+    executor::driver::kill_what_is_left(groups.as_ref(), &place.node, resources);
 }
 
 struct Stopper<'a> {
@@ -200,7 +200,7 @@ impl Stopper<'_> {
             timeout_ms,
             kill_process_only: false,
         };
-        let outcome = executor::shell::run_agent(self.place, invocation, None, None, end).await;
+        let outcome = executor::driver::run_agent(self.place, invocation, None, None, end).await;
         let (rsc, result) = (&call.rsc, outcome.rc.text());
         match verb {
             Verb::Stop => tracing::warn!("{rsc}: stopped by the guard: {result}"),
@@ -276,7 +276,7 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
                 .enable_all()
                 .build();
             let run =
-                executor::shell::run_agent(&self.place, start, None, None, std::future::pending());
+                executor::driver::run_agent(&self.place, start, None, None, std::future::pending());
             assert_eq!(runtime.expect("a runtime").block_on(run).rc, OcfExit::OK);
             assert!(self.runs(rsc));
             Task {

@@ -15,10 +15,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use watchdog_device::OptionFlags;
 
-use super::end::Sysrq;
-use super::sight::{End, SharedDisk, Sight, obeys};
-use super::slots::{self, Slots, Watchers};
-use super::{Feeder, end};
+use super::sbd_poller::{self, Slots, Watchers};
+use super::sbd_state::{End, SharedDisk, Sight, obeys};
+use super::sysrq::Sysrq;
+use super::{Feeder, sysrq};
 use crate::cib::{Cib, config::options};
 use crate::clock::Mono;
 use crate::terms::{Disks, NodeName, span};
@@ -129,7 +129,7 @@ impl Watchdog {
         };
         let devices = wanted.slots.devices.iter();
         let devices: Vec<String> = devices.map(|it| it.display().to_string()).collect();
-        let counted_on = slots::were_read(&wanted.slots);
+        let counted_on = sbd_poller::were_read(&wanted.slots);
         let mut watchdog = Self {
             is_endless: device.is_some() && is_endless,
             device,
@@ -234,7 +234,7 @@ impl Watchdog {
             }
             // A dump takes longer than the watchdog would wait.
             Some(Device::Kernel(device))
-                if how == End::Crashdump && self.sysrq.is_some() && end::dumps() =>
+                if how == End::Crashdump && self.sysrq.is_some() && sysrq::dumps() =>
             {
                 let _ = device.magic_close();
             }
@@ -318,7 +318,9 @@ impl Watchdog {
 }
 
 fn open(kind: Kind, wanted: &Wanted, dog: &mut Dog) -> Result<Device, String> {
-    dog.timeout_ms = wanted.timeout_ms.max(slots::watchdog_ms(&wanted.slots));
+    dog.timeout_ms = wanted
+        .timeout_ms
+        .max(sbd_poller::watchdog_ms(&wanted.slots));
     if dog.timeout_ms > wanted.timeout_ms {
         let timeout_ms = dog.timeout_ms;
         tracing::info!("using the watchdog timeout of the shared disks: {timeout_ms} ms");

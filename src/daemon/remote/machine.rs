@@ -16,7 +16,7 @@ use crate::executor::{Outcome, RunId};
 use crate::rpc::Stamp;
 use crate::terms::{ExecStatus, OcfExit, Verb};
 
-use super::vocab::{Attempt, Effect, Event, Now, Target, Task};
+use super::types::{Attempt, Effect, Event, Now, Target, Task};
 
 /// Delay between connection attempts, in milliseconds.
 const AGAIN_MS: u64 = 500;

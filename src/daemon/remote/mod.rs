@@ -12,20 +12,20 @@
 //!         CIB ◄──results────────┘      └──results, client requests
 //! ```
 //!
-//! The remote node accepts commands only from the connection with the highest stamp (`door.rs`). A
+//! The remote node accepts commands only from the connection with the highest stamp (`session.rs`). A
 //! host's writes on its behalf apply only while the CIB records that host's stamp (`write.rs`).
 
-mod door;
-mod first;
+mod driver;
 mod machine;
 mod node;
+mod pid1;
 mod proxy;
-mod shell;
-mod vocab;
+mod session;
+mod types;
 mod write;
 
+pub(super) use driver::{Links, Settings};
 pub use node::{Join, Options, called_as, join, run};
 pub(super) use proxy::serve as serve_tools;
-pub(super) use shell::{Links, Settings};
-pub(super) use vocab::Told;
+pub(super) use types::Told;
 pub(super) use write::{hosted, place};

@@ -17,12 +17,12 @@ use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
-use super::door::{Door, Effect, Event, LineId};
-use super::first;
+use super::pid1;
+use super::session::{Door, Effect, Event, LineId};
 use crate::cib::Cib;
 use crate::daemon::outcome::{failure, finish};
 use crate::daemon::stop::Stopper;
-use crate::daemon::{anew, boot, command, start};
+use crate::daemon::{command, reload, start, systemd_unit};
 use crate::executor;
 use crate::policy::AUTHKEY;
 use crate::rpc::{
@@ -76,9 +76,9 @@ pub fn join(join: &Join) -> ExitCode {
         let paths = Paths::of(join.dir.as_deref());
         let enrolled = command::runtime()?.block_on(rpc::enrol(&paths, &token));
         let config = enrolled.map_err(failure)?;
-        let runs = !join.no_start && boot::can_start(UNIT, join.dir.as_deref());
+        let runs = !join.no_start && systemd_unit::can_start(UNIT, join.dir.as_deref());
         if runs {
-            boot::start(UNIT)?;
+            systemd_unit::start(UNIT)?;
         }
         let next = match runs {
             true => "it is running; on the cluster",
@@ -118,7 +118,7 @@ pub fn run(options: &Options) -> ExitCode {
 }
 
 fn serve(options: &Options) -> u8 {
-    if let Some(code) = first::look_after() {
+    if let Some(code) = pid1::look_after() {
         return code;
     }
     start::serve(options.die_with_parent, node(options))
@@ -128,7 +128,7 @@ fn serve(options: &Options) -> u8 {
 async fn identity(options: &Options, paths: &Paths) -> Result<RemoteConfig, rpc::Error> {
     let authkey = Path::new(AUTHKEY);
     // The key file alone is not conclusive: container hosts and former Pacemaker nodes have it too.
-    let contained = options.called_by_container || first::is_contained();
+    let contained = options.called_by_container || pid1::is_contained();
     let known = RemoteConfig::is_there(paths) || paths.config().exists();
     if contained && !known && authkey.exists() {
         return rpc::await_name(paths, authkey, &addresses(options)).await;
@@ -158,9 +158,9 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     let kept = Kept(paths.data.join("connection"));
     let stamp = kept.read();
 
-    let (executor, reports) = executor::shell::start(executor::shell::Config {
+    let (executor, reports) = executor::driver::start(executor::driver::Config {
         place: start::place(&paths, &name),
-        limit: executor::shell::Config::usual_limit(),
+        limit: executor::driver::Config::usual_limit(),
         state_dir: paths.data.join("executor"),
         run_dir: paths.data.join("run"),
         last_call: 0,
@@ -180,7 +180,7 @@ async fn node(options: &Options) -> anyhow::Result<()> {
     });
     let service = Arc::clone(&proxy) as Arc<dyn AdminService>;
     let _tools = rpc::serve_tools(&paths.socket, &config.admin_group, service).await?;
-    tokio::spawn(anew::when_asked(executor.clone(), None));
+    tokio::spawn(reload::when_asked(executor.clone(), None));
     // Without systemd there is nothing to notify.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
     tracing::info!("remote node {name} is up and waiting for the cluster on {address}");
@@ -232,7 +232,7 @@ async fn wait_for_end(stopper: Stopper, events: mpsc::UnboundedSender<Input>) {
     }
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
     // If the loop is gone, the process is already exiting.
-    let _ = events.send(match first::is_contained() {
+    let _ = events.send(match pid1::is_contained() {
         true => Input::End,
         false => Input::Door(Event::Stop),
     });
@@ -265,7 +265,7 @@ struct Shell {
     door: Door,
     kept: Kept,
     keys: RemoteKeys,
-    executor: executor::shell::Handle,
+    executor: executor::driver::Handle,
     proxy: Arc<Proxy>,
     lines: BTreeMap<LineId, mpsc::Sender<FromRemote>>,
 }
@@ -276,16 +276,16 @@ impl Shell {
         mut inbox: mpsc::UnboundedReceiver<Input>,
         events: mpsc::UnboundedSender<Input>,
         mut incoming: mpsc::Receiver<rpc::Incoming>,
-        mut reports: mpsc::UnboundedReceiver<executor::shell::Out>,
+        mut reports: mpsc::UnboundedReceiver<executor::driver::Out>,
     ) -> anyhow::Result<()> {
         let mut last = 0;
         let mut current = None;
         loop {
             let event = tokio::select! {
                 Some(out) = reports.recv() => match out {
-                    executor::shell::Out::Reports(reports) => Event::Reported(reports),
+                    executor::driver::Out::Reports(reports) => Event::Reported(reports),
                     // Fence devices and connection resources run only on members.
-                    executor::shell::Out::Device(run, _) | executor::shell::Out::Link(run, _) => {
+                    executor::driver::Out::Device(run, _) | executor::driver::Out::Link(run, _) => {
                         self.refuse(run).await;
                         continue;
                     }

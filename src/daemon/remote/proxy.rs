@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use super::vocab::Asked;
+use super::types::Asked;
 use crate::attributes::Request;
 use crate::cib::{Command, Op};
 use crate::daemon::route::Router;

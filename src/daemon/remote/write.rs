@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::{mpsc, watch};
 
-use super::vocab::Attempt;
+use super::types::Attempt;
 use crate::cib::status::node_state::{CONNECTION, CONNECTION_HOST, NodeState, PROBE_ALL, Place};
 use crate::cib::{self, Cib, Command, Op, Target};
 use crate::clock::wall_s;
 use crate::daemon::deliver::Teller;
-use crate::daemon::reports::{self, Written};
+use crate::daemon::result_writer::{self, Written};
 use crate::executor::{self, Event, Report};
 use crate::node::reports::Batch;
 use crate::raft::{ClientWrite, Raft};
@@ -79,7 +79,7 @@ impl Writer {
                     continue;
                 };
                 let parts = [bound(&self.node, self.stamp), command];
-                let command = Command::transaction(reports::flatten(parts.into()));
+                let command = Command::transaction(result_writer::flatten(parts.into()));
                 let written = self.write(command).await;
                 if let Written::Refused = written {
                     match stamp_in(&self.raft.local().cib, &self.node) {
@@ -117,7 +117,7 @@ impl Writer {
         let (client, seq) = self.raft.next_write();
         let write = ClientWrite::cib(client, seq, command.from(origin).at(wall_s()));
         tokio::select! {
-            written = reports::write_until_done(&self.raft, write) => written,
+            written = result_writer::write_until_done(&self.raft, write) => written,
             _ = self.alone.changed() => Written::No,
         }
     }
@@ -308,7 +308,7 @@ mod tests {
         let batch = Batch::next_at(&mut waiting, &place(&node())).expect("one");
         let command = batch.command(cib, None).expect("for the CIB");
         let parts = vec![bound(&node(), stamp(transition)), command];
-        let applied = apply(cib, &Command::transaction(reports::flatten(parts)));
+        let applied = apply(cib, &Command::transaction(result_writer::flatten(parts)));
         (applied.cib, applied.answer.is_ok())
     }
 

@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
-use super::{Service, guests, inputs};
+use super::{Service, scheduler_inputs, web_auth};
 use crate::clock::Mono;
 use crate::daemon::outcome::Failure;
-use crate::daemon::{checkup, secrets};
+use crate::daemon::{diagnostics, secrets};
 use crate::rpc::{
     AdminAnswer, AdminCall, AdminRequest, Caller, CheckupRequest, Grant, GuestAsk, InputsAsk,
     InputsRequest, NoteAsk, PartAsk, PartRequest, PeerAnswer, PeerCall, Question, SecretAsk,
@@ -23,7 +23,7 @@ impl Service {
                 PeerAnswer::to::<attributes::Message>(&())
             }
             PeerCall::Checkup(request) => {
-                PeerAnswer::to::<CheckupRequest>(&checkup::own(self, request).await)
+                PeerAnswer::to::<CheckupRequest>(&diagnostics::own(self, request).await)
             }
             PeerCall::Said(rscs) => PeerAnswer::to::<Vec<String>>(&self.executor.said().of(&rscs)),
             PeerCall::Part(ask) => PeerAnswer::to::<PartAsk>(&self.parts.answer(ask)),
@@ -34,7 +34,7 @@ impl Service {
                 PeerAnswer::to::<NoteAsk>(&self.guests.notes.take(&ask.digest, Mono::now()))
             }
             PeerCall::Inputs(ask) => {
-                PeerAnswer::to::<InputsAsk>(&inputs::told(self.parts.data(), ask).await)
+                PeerAnswer::to::<InputsAsk>(&scheduler_inputs::told(self.parts.data(), ask).await)
             }
             PeerCall::Certificates(question) => self.certificates.answer(from, question).await,
             PeerCall::Addresses(wanted) => match self.addresses.prepare(&wanted) {
@@ -57,14 +57,14 @@ impl Service {
                 json::<attributes::Request>(&answer.ok_or_else(ending)?)
             }
             AdminCall::Checkup(request) => {
-                json::<CheckupRequest>(&checkup::all(self, request).await)
+                json::<CheckupRequest>(&diagnostics::all(self, request).await)
             }
             AdminCall::Said(rscs) => json::<Vec<String>>(&self.said_anywhere(rscs).await),
             AdminCall::Part(request) => json::<PartRequest>(&self.part(request).await?),
             AdminCall::Fencer(question) => {
                 json::<fencer::Question>(&self.ask_fencer(question).await?)
             }
-            AdminCall::Secrets(ask) if guests::is_reserved(&ask) => Err((
+            AdminCall::Secrets(ask) if web_auth::is_reserved(&ask) => Err((
                 CrmExit::INSUFFICIENT_PRIV,
                 "these secrets are reserved for web authentication: change them with `systole \
                  token --web`"

@@ -8,7 +8,7 @@ use crate::cib::status::{cleanup::to_forget, node_state::Place, record};
 use crate::cib::{self, Cib, Command};
 use crate::clock::wall_s;
 use crate::daemon::outcome::{Failure, accepted, unwritten};
-use crate::daemon::{deliver, remote, reports};
+use crate::daemon::{deliver, remote, result_writer};
 use crate::executor;
 use crate::rpc::AdminAnswer;
 use crate::terms::{CrmExit, NodeId, NodeName, RscId, Term, TransitionKey};
@@ -50,7 +50,7 @@ impl Service {
                 // again.
                 self.forget(id, term, &known).await;
                 let cleaned = record::cleaned(&place, &known);
-                commands.extend(reports::flatten(vec![cleaned]));
+                commands.extend(result_writer::flatten(vec![cleaned]));
             }
         }
         for (name, host) in &remotes {
@@ -64,7 +64,7 @@ impl Service {
                     self.forget_through(host, name, term, &known).await;
                 }
                 let cleaned = record::cleaned(&place, &known);
-                commands.extend(reports::flatten(vec![cleaned]));
+                commands.extend(result_writer::flatten(vec![cleaned]));
             }
         }
         if !commands.is_empty() {

@@ -7,15 +7,15 @@
 //!
 //! Available only in debug builds or with the `simulation` feature.
 
-mod carry;
 mod checks;
 mod client;
 mod command;
+mod convergence;
+mod effects;
 mod faults;
 mod node;
 mod raft;
 mod requests;
-mod rest;
 mod scenario;
 mod takeover;
 mod terms;

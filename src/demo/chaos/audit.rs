@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::client::COUNT;
+use super::workload::COUNT;
 use super::{Chaos, Failure, VIP};
 use crate::clock::{self, Mono};
 use crate::xml::{Limits, parse};

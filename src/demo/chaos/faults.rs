@@ -6,9 +6,9 @@ use clap::ValueEnum;
 use nix::mount::{MsFlags, mount};
 use rustix::process::Signal;
 
-use super::super::keeper::Stutter;
+use super::super::disk_freezer::Stutter;
+use super::super::impairment::Rough;
 use super::super::lab::CLIENT;
-use super::super::rough::Rough;
 use super::audit::IT_COUNTS;
 use super::{Chaos, Failure};
 use crate::clock::Mono;

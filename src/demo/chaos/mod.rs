@@ -13,9 +13,9 @@
 //! The seed determines the sequence of faults. Their outcome depends on the machine's timing.
 
 mod audit;
-mod client;
 mod faults;
 mod machines;
+mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -33,12 +33,12 @@ use rustix::process::Signal;
 use serde::Serialize;
 
 use self::audit::{Sample, Seen};
-use self::client::Client;
 use self::faults::Fault;
+use self::workload::Client;
 use super::cluster::{Cluster, Prober};
-use super::enclose::{Side, enclose};
-use super::failure::Failure;
+use super::error::Failure;
 use super::lab::{Job, Lab, Plan};
+use super::namespaces::{Side, enclose};
 use crate::clock::Mono;
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);

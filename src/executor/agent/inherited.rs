@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::process::names::User;
+use crate::process::nss::User;
 
 /// Prefixes of variables that are not passed on.
 const WITHHELD_PREFIXES: [&str; 12] = [

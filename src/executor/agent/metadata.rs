@@ -1,7 +1,7 @@
 //! What an agent says of itself, read from the XML that its `meta-data` action prints. Agents are careless with
 //! it: a value may carry blanks, a flag may be missing, a `DOCTYPE` is usual.
 
-use crate::executor::vocab::{Metadata, Parameter};
+use crate::executor::types::{Metadata, Parameter};
 use crate::terms::text;
 use crate::xml::{self, Element, Limits, Node, ReadError, write};
 

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use crate::process::{Ended, How, signal_text};
 use crate::terms::{ExecStatus, NodeName, OcfExit, span};
 
-use super::vocab::Outcome;
+use super::types::Outcome;
 
 /// Where the agents of this node find what they need.
 #[derive(Debug, Clone, PartialEq, Eq)]

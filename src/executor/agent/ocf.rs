@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::executor::vocab::{Invocation, Outcome};
+use crate::executor::types::{Invocation, Outcome};
 use crate::process::{Ended, Kill, Spec};
 
 use super::Place;

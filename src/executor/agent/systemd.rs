@@ -12,7 +12,7 @@ use tokio_stream::StreamExt as _;
 use zbus::zvariant::OwnedObjectPath;
 
 use crate::clock::Mono;
-use crate::executor::vocab::{Invocation, Outcome};
+use crate::executor::types::{Invocation, Outcome};
 use crate::terms::{AgentName, ExecStatus, OcfExit, Standard, Verb, span};
 
 use super::Place;

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use crate::clock::Mono;
 use crate::fencer::device::{Check, hosts};
 use crate::fencer::step::{Now, Out};
-use crate::fencer::vocab::{AgentRun, Effect, Failure, RunId};
+use crate::fencer::types::{AgentRun, Effect, Failure, RunId};
 use crate::terms::{NodeName, RscId};
 
 use super::{Job, Jobs, Kind, LIST_GOOD_MS, STATUS_OFF};

@@ -5,7 +5,7 @@ mod takeover;
 
 use super::*;
 use crate::fencer::slot;
-use crate::fencer::vocab::{AgentRun, Life, PeerRun};
+use crate::fencer::types::{AgentRun, Life, PeerRun};
 use crate::fencer::{
     Device, DeviceCall, DeviceVerb, Features, LevelTarget, Question, RunId, State,
 };

@@ -5,11 +5,11 @@
 use std::io::{self, Write};
 
 use super::check;
+use super::client;
+use super::dataplane::{Plane, UNSHARED};
 use super::param::{Param, read};
-use super::place::Place;
-use super::plane::{Plane, UNSHARED};
-use super::reach;
-use super::words::{Action, Reply, Request};
+use super::protocol::{Action, Reply, Request};
+use super::state_dir::Place;
 use crate::ocf::{Env, Refusal};
 use crate::terms::OcfExit;
 
@@ -82,7 +82,7 @@ fn act(action: &str, env: &Env) -> Result<Reply, Refusal> {
         if place.is_lost() || renews && place.is_old() {
             place.end_process();
         }
-        reach::call(
+        client::call(
             &place,
             &Request {
                 action,

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use super::config::Identity;
-use super::plane::SyncDaemon;
+use super::dataplane::SyncDaemon;
 use super::table::Timeouts;
 use crate::blocks::read_parameter;
 

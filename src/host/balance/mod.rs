@@ -9,25 +9,25 @@
 //! Side effects: netlink, runs `nft`, connects to real servers.
 
 pub mod config;
-pub mod picture;
+pub mod status;
 pub mod table;
 
 pub mod machine;
 
 pub mod check;
-pub mod plane;
+pub mod dataplane;
 
 pub mod global;
-mod program;
+mod script;
 
-mod words;
+mod protocol;
 
 mod param;
-mod place;
+mod state_dir;
 
 mod agent;
+mod client;
 mod metadata;
-mod reach;
 mod serve;
 
 use crate::ocf;
@@ -65,3 +65,9 @@ pub fn main(call: &Call) -> u8 {
         },
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use dataplane as plane;
+#[doc(hidden)]
+pub use status as picture;

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::config::{self, Pages, Probe, Program, Service, User};
+use super::dataplane::{SyncDaemon, Wanted};
 use super::global;
 use super::machine::{Effect, Event, Machine};
-use super::plane::{SyncDaemon, Wanted};
 use super::table::Table;
 use crate::clock::Mono;
 use crate::ocf::{self, Env, Refusal};

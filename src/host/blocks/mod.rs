@@ -15,15 +15,15 @@
 //! ```
 
 mod braces;
-mod names;
-mod place;
-mod series;
+mod location;
+mod repeat;
+mod variables;
 
 use std::collections::BTreeMap;
 
 pub use braces::braces;
-use names::{Here, Names, definition};
-pub use place::{Broken, Place};
+pub use location::{Broken, Place};
+use variables::{Here, Names, definition};
 
 /// Maximum nesting depth of blocks and includes.
 const DEPTH: usize = 32;
@@ -201,7 +201,7 @@ impl Reader<'_> {
         let Some(line) = self.for_us(at, line) else {
             return Ok(());
         };
-        if let Some(series) = series::read(at, line)? {
+        if let Some(series) = repeat::read(at, line)? {
             for values in &series.values {
                 for (name, value) in series.names.iter().zip(values) {
                     self.names.set(name, value);

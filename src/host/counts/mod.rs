@@ -7,11 +7,11 @@
 //!
 //! Side effects: none beyond atomics and short locks, so a scrape blocks nothing.
 
-mod cell;
 mod family;
+mod instruments;
 
-pub use cell::{By, Counter, Histogram};
 pub use family::{Family, Kind, Sample, Spread, Value};
+pub use instruments::{By, Counter, Histogram};
 
 /// Bucket bounds for durations from milliseconds to minutes, in seconds.
 const TIMES: &[f64] = &[

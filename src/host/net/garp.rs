@@ -11,7 +11,7 @@ use pnet::datalink::{
 };
 
 use super::ndp;
-use super::seen::SeenLink;
+use super::types::SeenLink;
 use crate::clock::Mono;
 
 /// An Ethernet address.

@@ -2,7 +2,7 @@
 //! renewals stop, the kernel removes the address without help from any process.
 
 use super::link::{Kernel, LinkError, failed, fill};
-use super::seen::NewAddress;
+use super::types::NewAddress;
 
 /// Lifetime of an address without renewal, in seconds.
 pub const LIFE_S: u32 = 2;

@@ -12,7 +12,7 @@ use netlink_packet_route::link::{LinkAttribute, LinkFlags, LinkMessage, Prop, St
 use netlink_packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteType};
 use rtnetlink::{Handle, LinkUnspec, RouteMessageBuilder};
 
-use super::seen::{NewAddress, Seen, SeenAddress, SeenLink, SeenRoute, Step};
+use super::types::{NewAddress, Seen, SeenAddress, SeenLink, SeenRoute, Step};
 
 const PERMISSION: i32 = 1;
 const NO_DEVICE: i32 = 19;

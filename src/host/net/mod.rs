@@ -11,7 +11,7 @@ pub mod lease;
 pub mod link;
 mod ndp;
 pub mod nft;
-mod seen;
+mod types;
 
-pub(crate) use seen::broadcast_of;
-pub use seen::{NewAddress, Seen, SeenAddress, SeenLink, SeenRoute, Step};
+pub(crate) use types::broadcast_of;
+pub use types::{NewAddress, Seen, SeenAddress, SeenLink, SeenRoute, Step};

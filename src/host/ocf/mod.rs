@@ -20,9 +20,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::terms::OcfExit;
 
-mod about;
+mod metadata;
 
-pub use about::{About, Parameter, parameter};
+pub use metadata::{About, Parameter, parameter};
 
 /// The environment of an action.
 pub type Env = BTreeMap<String, String>;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::announce;
 use super::drain;
-use super::hold;
+use super::lease;
 use super::param::{self, Param};
 use super::plan::{self, Health, Home};
 use crate::clock::Mono;
@@ -50,7 +50,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, Refusal> {
             "migrate_from" => migrate_from(env, &param).await,
             "announce" | "hold" | "keep" | "forward" => {
                 let done = match (action, drained(&param)) {
-                    ("hold", _) => hold::run(env, &param).await,
+                    ("hold", _) => lease::run(env, &param).await,
                     ("keep", Some(ip)) => drain::keep(env, &param, ip).await,
                     ("forward", Some(ip)) => drain::watch(&param, ip).await,
                     _ => announce::run(env, &param).await,
@@ -122,7 +122,7 @@ async fn start(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
 async fn stop(env: &Env, param: &Param) -> Result<OcfExit, Refusal> {
     let kernel = Kernel::connect()?;
     announce::end(env, param);
-    hold::end(env, param);
+    lease::end(env, param);
     // Lock so that an address that another agent removes concurrently is not restored here as a
     // lost secondary.
     let alone = link::lock()

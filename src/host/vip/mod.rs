@@ -15,7 +15,7 @@ mod plan;
 
 mod announce;
 mod drain;
-mod hold;
+mod lease;
 mod metadata;
 
 use crate::ocf;

@@ -5,9 +5,9 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use super::control::{self, Answer, Request};
-use super::hold;
+use super::lease;
 use super::param::{self, Param};
-use super::{attribute, closed, speaker, vmac};
+use super::{attribute, no_accept, speaker, vmac};
 use crate::clock::Mono;
 use crate::net::link::Kernel;
 use crate::net::nft::Nft;
@@ -100,7 +100,7 @@ async fn answer_of(env: &Env) -> Result<Answer, Refusal> {
 /// and are not touched.
 async fn await_absence(param: &Param) -> Result<(), Refusal> {
     let kernel = Kernel::connect().map_err(|e| Refusal::error(e.to_string()))?;
-    let until = Mono::now().plus(hold::GONE_MS);
+    let until = Mono::now().plus(lease::GONE_MS);
     loop {
         let seen = kernel
             .seen(None)
@@ -173,7 +173,7 @@ async fn end(env: &Env, request: &Request) -> Result<(), Refusal> {
     }
     if param::refuses(env) {
         // A killed speaker leaves its rules behind.
-        let opened = closed::remove(env).await;
+        let opened = no_accept::remove(env).await;
         opened.map_err(|e| {
             Refusal::error(format!("failed to remove the rules of accept=false: {e}"))
         })?;
@@ -184,7 +184,7 @@ async fn end(env: &Env, request: &Request) -> Result<(), Refusal> {
     let ours = param::leftovers(env);
     let kernel = Kernel::connect().map_err(|e| Refusal::error(e.to_string()))?;
     // An address that outlasts this wait was added permanently by something else.
-    let until = Mono::now().plus(hold::GONE_MS);
+    let until = Mono::now().plus(lease::GONE_MS);
     while Mono::now() < until {
         let seen = kernel.seen(None).await;
         let seen = seen.map_err(|e| Refusal::error(e.to_string()))?;
@@ -201,7 +201,7 @@ async fn end(env: &Env, request: &Request) -> Result<(), Refusal> {
 async fn remove_interface(env: &Env) {
     if let Ok(param) = param::read(env)
         && param.vmac
-        && let Ok(holder) = hold::Holder::connect()
+        && let Ok(holder) = lease::Holder::connect()
         && let Ok(seen) = holder.seen().await
         && let Some(base) = seen.find(&param.interface)
         && let Some(own) = vmac::find(&seen, base.index, param.vrid, param.is_v4)

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::control::name;
-use super::story::Story;
+use super::status::Story;
 use crate::clock::Mono;
 use crate::ocf::Env;
 use crate::process::{Ended, How, Spec, run};

@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 
-use super::together::Stand;
+use super::sync_group::Stand;
 use crate::ocf::{Env, Refusal};
 
 /// Response timeout. A speaker normally responds within milliseconds, so exceeding it means that it

@@ -14,23 +14,23 @@ mod agent;
 mod metadata;
 mod param;
 
-pub mod hear;
 pub mod machine;
 pub mod packet;
-pub mod story;
+pub mod status;
+pub mod validate;
 
-mod alarm;
 mod announce;
 mod attribute;
-mod closed;
 mod control;
-mod hold;
+mod lease;
+mod no_accept;
 mod notify;
 mod probe;
+mod socket;
 mod speaker;
-mod together;
+mod sync_group;
+mod timer;
 mod vmac;
-mod wire;
 
 use crate::ocf;
 
@@ -39,3 +39,9 @@ pub fn called_as(args: &[String]) -> Option<u8> {
     let rest = ocf::called_as("vrrp", args)?;
     Some(ocf::main(&metadata::ABOUT, rest, agent::run))
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use status as story;
+#[doc(hidden)]
+pub use validate as hear;

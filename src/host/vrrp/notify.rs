@@ -15,8 +15,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use crate::ocf::Env;
-use crate::process::names::ids;
-use crate::process::pipe::write_line;
+use crate::process::fifo::write_line;
+use crate::process::nss::ids;
 use crate::process::{How, Spec, run, signal_text};
 
 /// Timeout of a script, so that it cannot block the queue.

@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use super::hear::Expected;
 use super::machine::Settings;
 use super::notify::Notify;
 use super::packet::{Auth, Checksum, GROUP_V4, GROUP_V6, Version};
+use super::validate::Expected;
 use crate::ocf::{self, Env, Refusal};
 
 fn config(parameter: &str, reason: impl std::fmt::Display) -> Refusal {

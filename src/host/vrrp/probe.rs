@@ -11,7 +11,7 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use tokio::io::unix::AsyncFd;
 
-use super::alarm::watched;
+use super::timer::watched;
 use crate::net::SeenLink;
 use crate::net::garp::Mac;
 

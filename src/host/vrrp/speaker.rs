@@ -9,20 +9,20 @@ use rtnetlink::MulticastGroup;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::alarm::Alarm;
 use super::announce::Bursts;
 use super::control::{self, Answer, Request};
-use super::hear::{Dropped, Ear, Heard};
-use super::hold::{self, Holder};
+use super::lease::{self, Holder};
 use super::machine::{Effect, Event, Machine, Others, State};
 use super::notify::{self, Caller, Said};
 use super::packet::{Advert, Checksum};
 use super::param::{self, Address, Param};
 use super::probe::Probe;
-use super::story::{Story, Teller};
-use super::together::{self, Stand, Together};
-use super::wire::{self, Wire};
-use super::{attribute, closed, vmac};
+use super::socket::{self, Wire};
+use super::status::{Story, Teller};
+use super::sync_group::{self, Stand, Together};
+use super::timer::Alarm;
+use super::validate::{Dropped, Ear, Heard};
+use super::{attribute, no_accept, vmac};
 use crate::clock::{boot_us, wall_s};
 use crate::net::{SeenLink, garp};
 use crate::ocf::{Env, Refusal};
@@ -63,7 +63,7 @@ pub(super) async fn run(env: &Env, param: Param) -> io::Result<()> {
     let mut terminated = signal(SignalKind::terminate())?;
     let mut speaker = Speaker::new(env.clone(), param, attribute, caller)?;
     if speaker.param.is_closed() {
-        let closed = closed::set(env, &speaker.param).await;
+        let closed = no_accept::set(env, &speaker.param).await;
         closed.map_err(io::Error::other)?;
     }
     speaker.look().await;
@@ -71,7 +71,7 @@ pub(super) async fn run(env: &Env, param: Param) -> io::Result<()> {
     let mut asked = control::listen(env)?;
     let (answers, mut told) = mpsc::channel(16);
     let stand = speaker.stand.subscribe();
-    tokio::spawn(together::keep_telling(env.clone(), stand, answers));
+    tokio::spawn(sync_group::keep_telling(env.clone(), stand, answers));
     let alarm = Alarm::new()?;
     while *speaker.machine.state() != State::Ended {
         let woken = tokio::select! {
@@ -285,7 +285,7 @@ impl Speaker {
             vmac::remove(self.holder.handle(), own.index).await;
         }
         if self.param.is_closed()
-            && let Err(error) = closed::remove(&self.env).await
+            && let Err(error) = no_accept::remove(&self.env).await
         {
             self.log(&format!(
                 "failed to remove the rules of accept=false: {error}"
@@ -344,7 +344,7 @@ impl Speaker {
                     is_moving: true,
                     ..self.stand()
                 };
-                together::tell(&self.env, &self.param.together, &moving).await;
+                sync_group::tell(&self.env, &self.param.together, &moving).await;
                 self.is_moving = true;
                 self.step(Event::HandedOver).await;
             }
@@ -394,7 +394,7 @@ impl Speaker {
         if param.is_closed() != self.param.is_closed()
             || (param.is_closed() && !param.all().eq(self.param.all()))
         {
-            let closed = closed::set(&env, &param).await;
+            let closed = no_accept::set(&env, &param).await;
             closed.map_err(Refusal::error)?;
         }
         self.env = env;
@@ -484,7 +484,7 @@ impl Speaker {
                 "interface {name} has no link (state {state}); check cable and switch"
             ));
         }
-        let source = wire::source(&self.param, link, &seen.addresses);
+        let source = socket::source(&self.param, link, &seen.addresses);
         let is_open = self.place.as_ref().is_some_and(|place| {
             // The source address may have moved to another host.
             let from = place.wire.from();
@@ -516,7 +516,7 @@ impl Speaker {
             vmac::make(self.holder.handle(), &seen, link, vrid, is_v4).await?;
             return Err("waiting for the virtual MAC interface to come up".to_owned());
         };
-        let homes = hold::homes(self.param.all(), home.index, &seen)?;
+        let homes = lease::homes(self.param.all(), home.index, &seen)?;
         let wire = Wire::open(&self.param, link, home, from)
             .map_err(|e| format!("failed to open interface {name} for adverts: {e}"))?;
         let probe = Probe::open(link);
@@ -698,7 +698,7 @@ impl Speaker {
     }
 
     async fn take(&mut self) -> Result<(), String> {
-        self.renew_us = Some(boot_us() + hold::RENEW_US);
+        self.renew_us = Some(boot_us() + lease::RENEW_US);
         let place = self
             .place
             .as_ref()

@@ -4,8 +4,8 @@ use super::{Effect, Machine, Now};
 use crate::coordinator;
 use crate::executor;
 use crate::fencer;
-use crate::node::vocab::Lease;
-use crate::node::{devices, survivor, words};
+use crate::node::types::Lease;
+use crate::node::{convert, devices, two_node};
 use crate::presence;
 use crate::raft::{TwoNodePhase, Want};
 use crate::seeded::{Bug, seeded};
@@ -46,13 +46,13 @@ impl Machine {
                 effects.push(say(tracing::Level::WARN, "the run lease has run out"));
             }
             presence::Effect::Peer(id, state) => {
-                let peer = coordinator::Event::Peer(id, words::peer(state));
+                let peer = coordinator::Event::Peer(id, convert::peer(state));
                 effects.push(Effect::Coordinator(peer));
                 self.tell_fencer_peers(now, effects);
                 self.query_power(now, effects);
             }
             presence::Effect::Startup(id, startup) => {
-                effects.push(Effect::Coordinator(words::started(id, startup)));
+                effects.push(Effect::Coordinator(convert::started(id, startup)));
             }
             presence::Effect::ShortLeaseLapsed => self.short_lease_lapsed(now, effects),
             presence::Effect::Pledged(id, pledge) => {
@@ -121,7 +121,7 @@ impl Machine {
             self.is_fenced = is_fenced;
             effects.push(Effect::Presence(presence::Event::Fenced(is_fenced)));
         }
-        let mut pledge = words::pledge(&self.cib, self.watchdog_ms, self.disks);
+        let mut pledge = convert::pledge(&self.cib, self.watchdog_ms, self.disks);
         pledge.lets_go &= self.two_node(now).is_none();
         if self.pledged == Some(pledge) {
             return;
@@ -147,12 +147,12 @@ impl Machine {
 
     /// Whether what runs here goes on without a lease.
     pub(super) fn keeps(&self, now: &Now) -> bool {
-        words::keeps(&self.cib, now.presence.may_keep) || self.goes_on(now)
+        convert::keeps(&self.cib, now.presence.may_keep) || self.goes_on(now)
     }
 
     /// The same, because it is not known which of two nodes is dead.
     pub(super) fn goes_on(&self, now: &Now) -> bool {
-        now.presence.may_keep && self.two_node(now).is_some_and(survivor::goes_on)
+        now.presence.may_keep && self.two_node(now).is_some_and(two_node::goes_on)
     }
 
     /// In two-node mode, and with fencing as that wants it.
@@ -169,7 +169,7 @@ impl Machine {
         // A peer that is off shoots nobody.
         let is_off = self.takeover.as_ref().is_some_and(|it| it.peer_is_off);
         let shot = (number, led && !is_off);
-        let request = survivor::request(&now.cib, &now.input(), peer, &member.name, shot);
+        let request = two_node::request(&now.cib, &now.input(), peer, &member.name, shot);
         // Nobody else can help, and what the peer promised to its watchdog is not for two nodes.
         let me = [self.settings.name.clone()].into_iter().collect();
         effects.push(Effect::Fencer(fencer::Event::Peers(me)));

@@ -4,9 +4,9 @@
 //! loss timeout, counted while the leader itself hears a majority, and a majority of voters that
 //! do not hear the node either and refuse it a lease.
 
-use super::promised::Lead;
+use super::voter_leases::Lead;
 use super::*;
-use crate::presence::vocab::{Lapse, Question};
+use crate::presence::types::{Lapse, Question};
 
 /// A node that other voters hear and the leader does not can take no commands. This long after
 /// the loss timeout it is declared lost without their agreement.

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::super::handle::{Config, Raft};
 use super::super::store::Store;
-use super::super::vocab::{
+use super::super::types::{
     Answer, ClientWrite, ClusterChange, Error, Member, MemberRole, Outcome, Timing, TokenRecord,
     Transport, TransportError,
 };

@@ -28,7 +28,7 @@
 //! - *A sole voter continues after a restart*: its peer cannot get a majority without contacting
 //!   it.
 
-use super::vocab::{Effect, Event, Hello, Phase, Place, Proof, Says, Seat};
+use super::types::{Effect, Event, Hello, Phase, Place, Proof, Says, Seat};
 use crate::seeded::{Bug, seeded};
 
 /// The state of one of the two nodes.

@@ -5,19 +5,19 @@
 //! Inputs: the voters, the peer's reported state, fencing results, manual confirmations.
 //! Outputs: `Effect`s (fence the peer, persist the proof, continue alone), and whether Raft traffic
 //! is allowed.
-//! Side effects: none; `survivor.rs` polls the peer, writes to disk and restarts openraft.
+//! Side effects: none; `two_node_driver.rs` polls the peer, writes to disk and restarts openraft.
 
 mod machine;
-mod permit;
-mod vocab;
+mod preconditions;
+mod types;
 
 #[cfg(test)]
-mod explore;
+mod model_check;
 
 pub(crate) use machine::{Machine, next_term};
-pub(crate) use permit::permitted;
-pub(crate) use vocab::{Effect, Event, Hello, Place, Proof, Record, Says, Seat};
-pub use vocab::{Phase, Picture};
+pub(crate) use preconditions::permitted;
+pub(crate) use types::{Effect, Event, Hello, Place, Proof, Record, Says, Seat};
+pub use types::{Phase, Picture};
 
 #[cfg(test)]
 mod tests;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::explore::{Bound, explore};
-use super::vocab::{Effect, Event, Hello, Phase, Place, Proof, Says, Seat};
+use super::model_check::{Bound, explore};
+use super::types::{Effect, Event, Hello, Phase, Place, Proof, Says, Seat};
 use super::{Machine, next_term};
 use crate::seeded::{Bug, seed};
 

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::ask::{Answer, Ask, shaped};
 use super::problem::Problem;
+use super::request::{Answer, Ask, shaped};
 use super::status::{Move, whole};
 use crate::cli::access::Access as _;
 use crate::cli::cmd::{doctor, drill};

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::ask::{Answer, Ask};
 use super::problem::Problem;
+use super::request::{Answer, Ask};
 use crate::cli::access::Access as _;
 use crate::cli::complete::{Candidate, Offer, in_text};
 

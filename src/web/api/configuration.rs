@@ -1,8 +1,8 @@
 //! The configuration in a form that can be sent back: passwords appear as `******`, and that value
 //! leaves them unchanged.
 
-use super::ask::{Answer, Ask};
 use super::problem::Problem;
+use super::request::{Answer, Ask};
 use crate::cli::access::Access as _;
 use crate::cli::show::changes::text_of;
 use crate::language::Secrets;

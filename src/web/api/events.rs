@@ -22,11 +22,11 @@ use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, Interval, interval};
 
-use super::board::{Board, State, difference, everything, fenced};
-use crate::cli::show::exact::moment;
+use super::status_cache::{Board, State, difference, everything, fenced};
+use crate::cli::show::json_fields::moment;
 use crate::rpc::Caller;
-use crate::web::happened::Happened;
-use crate::web::pages::Pages;
+use crate::web::change_feed::Happened;
+use crate::web::subscribers::Pages;
 
 /// Heartbeat interval. An open page marks itself stale after a few seconds without events.
 pub(super) const BEAT: Duration = Duration::from_secs(1);

@@ -6,21 +6,21 @@
 //! Side effects: uses the daemon's client socket with the caller's permissions; reads transitions
 //! from the daemon's directory.
 
-mod ask;
-mod balanced;
-mod board;
 mod checks;
 mod completions;
 mod configuration;
 mod events;
-mod hints;
+mod formats;
+mod history;
 mod index;
-mod past;
+mod load_balancer;
+mod notifications;
 mod plans;
 mod problem;
+mod request;
 mod routes;
 mod status;
-mod words;
+mod status_cache;
 
 #[cfg(test)]
 mod tests;
@@ -37,19 +37,19 @@ use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, get, post};
 use tokio::sync::{Mutex, Semaphore, oneshot};
 
-use super::door::Visit;
+use super::auth::Visit;
 use super::metrics::Metrics;
-use super::pages::Pages;
+use super::subscribers::Pages;
 use crate::cli::change::version_of;
 use crate::cli::failure::Failure;
 use crate::rpc::Paths;
 use crate::terms::CrmExit;
 use crate::xml::Limits;
-use ask::{Answer, Ask, Looking};
-use board::Board;
 use events::Listener;
 use problem::Problem;
+use request::{Answer, Ask, Looking};
 use routes::{Method, ROUTES, Route, Work};
+use status_cache::Board;
 
 /// Request timeout. A change that takes longer continues in the background.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -185,7 +185,7 @@ async fn listen(State(site): State<Arc<Site>>, visit: Visit, headers: HeaderMap)
 /// Serves content-free change notifications to an authenticated caller.
 pub(super) fn hints(pages: &Arc<Pages>) -> Response {
     match pages.listen() {
-        Some(news) => hints::stream(Arc::clone(pages), news),
+        Some(news) => notifications::stream(Arc::clone(pages), news),
         None => busy("too many event streams are open on this node").into_response(),
     }
 }
@@ -328,7 +328,7 @@ async fn done(
 }
 
 /// Builds the HTTP response, adding the `view` metadata.
-fn told(answer: Answer, view: &ask::View, version: &str) -> Response {
+fn told(answer: Answer, view: &request::View, version: &str) -> Response {
     let (kind, text) = match answer {
         Answer::Json(mut value) => {
             if let Some(object) = value.as_object_mut() {

@@ -7,12 +7,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::ask::{Answer, Ask, read};
+use super::formats::Trial;
 use super::problem::Problem;
+use super::request::{Answer, Ask, read};
 use super::status::whole;
-use super::words::Trial;
 use crate::cli::access::Access;
-use crate::cli::admin::changes::entry;
+use crate::cli::admin::config_history::entry;
 use crate::cli::args::seconds;
 use crate::cli::change::{
     Change, Committed, How, Interrupted, Language, Lasting, Mark, NodeDeed, Plan, RscDeed, Terms,

@@ -1,9 +1,9 @@
 //! The API route table, from which the router, the index page and the OpenAPI document are
 //! generated.
 
-use super::ask::{Answer, Ask};
 use super::problem::Problem;
-use super::{checks, completions, configuration, past, plans, status};
+use super::request::{Answer, Ask};
+use super::{checks, completions, configuration, history, plans, status};
 
 /// An HTTP method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -160,49 +160,49 @@ pub(super) const ROUTES: &[Route] = &[
     foresees(get(
         "/history",
         "History",
-        past::happened,
+        history::happened,
         "crm history log --json",
         "Event history; ?about=NAME,NAME&since=TIME&last=N",
     )),
     foresees(get(
         "/transitions",
         "Transitions",
-        past::transitions,
+        history::transitions,
         "crm history --json",
         "Transitions, and the nodes that did not report theirs; ?last=N",
     )),
     foresees(get(
         "/transitions/{node}/{number}",
         "Transition",
-        past::one,
+        history::one,
         "crm history --json",
         "One transition; NUMBER is the number of its scheduler input",
     )),
     foresees(get(
         "/transitions/{node}/{number}/explain",
         "",
-        past::transition,
+        history::transition,
         "crm explain --transition NODE:N --json",
         "Explain each action of a transition",
     )),
     foresees(get(
         "/transitions/{node}/{number}/graph.svg",
         "image/svg+xml",
-        past::graph,
+        history::graph,
         "crm history graph NODE:N",
         "A transition graph as SVG",
     )),
     get(
         "/changes",
         "Changes",
-        past::changes,
+        history::changes,
         "crm cib log --json",
         "Configuration changes; ?last=N&before=NUMBER",
     ),
     get(
         "/changes/{number}",
         "Changed",
-        past::change,
+        history::change,
         "crm cib show N --json",
         "One change; 5..7 returns the diff between two",
     ),

@@ -4,10 +4,10 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::ask::{Answer, Ask, Looking, shaped};
-use super::balanced::{Speaker, VirtualServer};
+use super::formats::{More, Proof, Time, Trial, exact};
+use super::load_balancer::{Speaker, VirtualServer};
 use super::problem::Problem;
-use super::words::{More, Proof, Time, Trial, exact};
+use super::request::{Answer, Ask, Looking, shaped};
 use crate::cli::access::Access as _;
 use crate::cli::admin::cluster::cluster_status;
 use crate::cli::admin::{node::no_node, resource::no_resource};

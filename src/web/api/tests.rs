@@ -3,10 +3,10 @@
 use serde_json::{Map, Value, json};
 use utoipa::{PartialSchema, ToSchema};
 
-use super::ask::View;
 use super::problem::Told;
+use super::request::View;
 use super::routes::{Method, ROUTES, Route, Work};
-use super::{checks, completions, index, past, plans, status};
+use super::{checks, completions, history, index, plans, status};
 use crate::cli::change::Plan;
 
 /// Path of the checked-in OpenAPI document.
@@ -36,11 +36,11 @@ fn schemas() -> Map<String, Value> {
     add::<status::Nodes>(&mut all);
     add::<status::Resources>(&mut all);
     add::<status::Explanations>(&mut all);
-    add::<past::History>(&mut all);
-    add::<past::Transitions>(&mut all);
-    add::<past::Transition>(&mut all);
-    add::<past::Changes>(&mut all);
-    add::<past::Difference>(&mut all);
+    add::<history::History>(&mut all);
+    add::<history::Transitions>(&mut all);
+    add::<history::Transition>(&mut all);
+    add::<history::Changes>(&mut all);
+    add::<history::Difference>(&mut all);
     add::<plans::Planned>(&mut all);
     add::<plans::Wanted>(&mut all);
     add::<plans::Under>(&mut all);

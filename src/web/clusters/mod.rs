@@ -7,8 +7,8 @@
 //! process.
 //! Side effects: TLS requests with read-only tokens; reads the token files.
 
-pub(super) mod alone;
-mod ask;
+mod client;
+pub(super) mod standalone;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,7 +17,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use super::pages::Pages;
+use super::subscribers::Pages;
 use crate::clock::wall_s;
 use crate::rpc::{ClusterAt, WebSettings};
 
@@ -56,7 +56,7 @@ impl Cluster {
         let first = at.addresses.first().map_or("", String::as_str);
         Self {
             name: at.name.clone(),
-            link: ask::url(first),
+            link: client::url(first),
             heard: None,
             silent: None,
         }
@@ -140,7 +140,7 @@ impl Clusters {
         let mut asked = Vec::new();
         for at in wanted {
             let known = known(at).unwrap_or_else(|| Cluster::new(at));
-            asked.push(async move { known.after(ask::ask(at).await, wall_s()) });
+            asked.push(async move { known.after(client::ask(at).await, wall_s()) });
         }
         let now = join_all(asked).await;
         let shown =

@@ -5,7 +5,7 @@ use super::{Finding, Patient, Severity};
 use crate::{
     cib::config::moves::Move,
     cli::{
-        analysis::{check, forecast, votes::Votes},
+        analysis::{forecast, quorum::Votes, validate},
         show,
     },
     policy::{
@@ -68,7 +68,7 @@ fn safety(patient: &Patient<'_>) -> Vec<Finding> {
         });
     } else if several && options.fencing_enabled {
         let bare = protections.iter().filter(|it| it.by == "nothing");
-        let bare = bare.filter(|it| super::disks::in_vain(patient, &it.node).is_none());
+        let bare = bare.filter(|it| super::sbd::in_vain(patient, &it.node).is_none());
         found.extend(bare.map(|it| Finding {
             severity: Severity::Danger,
             kind: "not-fenced",
@@ -249,7 +249,7 @@ fn is_over(part: &Element, now: DateTime) -> bool {
 /// Reports misspelt names, which the cluster ignores.
 fn misspelt(patient: &Patient<'_>) -> Vec<Finding> {
     let configuration = patient.cib.configuration().into_iter();
-    let names = configuration.flat_map(|it| check::misspelt(it, &|_| true));
+    let names = configuration.flat_map(|it| validate::misspelt(it, &|_| true));
     names
         .map(|it| Finding {
             severity: Severity::Warning,

@@ -4,11 +4,11 @@
 //! Outputs: findings, each with its consequence and a command that fixes it.
 //! Side effects: none; pure.
 
-mod balanced;
-mod budgets;
 mod config;
-mod disks;
-mod machines;
+mod load_balancer;
+mod nodes;
+mod sbd;
+mod stop_budgets;
 mod watchdog;
 
 use crate::{
@@ -60,10 +60,10 @@ pub(crate) struct Patient<'a> {
 pub(crate) fn examine(patient: &Patient<'_>) -> Vec<Finding> {
     let mut found = config::findings(patient);
     found.extend(watchdog::findings(patient));
-    found.extend(budgets::findings(patient));
-    found.extend(machines::findings(patient));
-    found.extend(disks::findings(patient));
-    found.extend(balanced::findings(patient));
+    found.extend(stop_budgets::findings(patient));
+    found.extend(nodes::findings(patient));
+    found.extend(sbd::findings(patient));
+    found.extend(load_balancer::findings(patient));
     found.sort_by_key(|it| it.severity);
     found
 }

@@ -2,14 +2,13 @@
 //! dry run confirms it.
 
 use super::{
-    Asked,
-    deed::Deed,
-    fate::{self, Care},
-    nodes, words,
+    Asked, cause_text, node_scores,
+    planned_outcome::{self, Care},
+    suggested_action::Deed,
 };
 use crate::{
     cli::admin::object::{self, Set},
-    policy::{NodeIdx, Outcome, RscIdx, report::Cause},
+    policy::{NodeIdx, Outcome, RscIdx, causes::Cause},
     terms::{Role, Score, text},
     xml::Element,
 };
@@ -24,7 +23,7 @@ pub(super) fn target(outcome: &Outcome, rsc: RscIdx) -> &str {
 /// Returns the resource that a move or ban constraint was created for: a member or the top-level
 /// resource.
 pub(super) fn wished(outcome: &Outcome, rsc: RscIdx, constraint: &str) -> String {
-    let family = nodes::family(outcome, rsc);
+    let family = node_scores::family(outcome, rsc);
     let mut ids = family
         .iter()
         .map(|it| outcome.facts.rscs[*it].xml_id.as_str());
@@ -51,7 +50,7 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
             found.push(command);
         }
     };
-    let family = nodes::family(outcome, rsc);
+    let family = node_scores::family(outcome, rsc);
     for member in family.iter().rev() {
         let it = &facts.rscs[*member];
         if it.target_role == Some(Role::Stopped) {
@@ -64,7 +63,7 @@ pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> V
     if facts.options.maintenance_mode {
         add(Deed::Put("property maintenance-mode=false".to_owned()));
     }
-    let care = fate::of(outcome, rsc).care;
+    let care = planned_outcome::of(outcome, rsc).care;
     if care == Care::LeftAlone {
         for member in family.iter().rev() {
             let meta = |name| facts.rscs[*member].meta.get(name);
@@ -238,7 +237,7 @@ fn company(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
     });
     let leaves = with.flat_map(|with| outcome.facts.leaves(with));
     let mut found: Vec<NodeIdx> = leaves
-        .filter_map(|leaf| words::placed(outcome, leaf))
+        .filter_map(|leaf| cause_text::placed(outcome, leaf))
         .collect();
     found.dedup();
     found.truncate(1);
@@ -255,7 +254,7 @@ fn unpromoted(outcome: &Outcome, rsc: RscIdx) -> Vec<String> {
         return Vec::new();
     }
     let on = |leaf: &RscIdx| {
-        let node = words::placed(outcome, *leaf)?;
+        let node = cause_text::placed(outcome, *leaf)?;
         let runs = facts.rscs[*leaf].active.contains(&node);
         runs.then(|| facts.nodes[node].name.to_string())
     };

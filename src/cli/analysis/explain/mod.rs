@@ -7,24 +7,24 @@
 //! runs the same policy engine as the coordinator and renders the recorded causes. Suggestions are
 //! verified on a copy of the CIB.
 
-mod balanced;
+pub(crate) mod agent_output;
 mod candidates;
-mod change;
-mod deed;
-mod fate;
+mod cause_text;
+mod constraint_names;
+mod load_balancer;
 pub(crate) mod node;
-mod nodes;
-mod place;
+mod node_scores;
+mod placement;
+mod planned_outcome;
 pub(crate) mod resource;
-mod root;
-pub(crate) mod said;
+mod root_cause;
+mod suggested_action;
+mod suggestions;
+mod summary;
 mod time;
-mod told;
 pub(crate) mod transition;
-mod words;
-mod written;
 
-use super::shots::Shots;
+use super::fencing_attempts::Shots;
 use crate::{
     cib::Cib,
     cli::{
@@ -62,7 +62,7 @@ impl Asked {
     /// Evaluates a CIB with explicit policy engine input.
     pub(crate) fn at(cib: Cib, input: Input) -> Self {
         let mut outcome = schedule(cib.root(), &input);
-        written::name(&mut outcome.causes, cib.root());
+        constraint_names::name(&mut outcome.causes, cib.root());
         Asked {
             cib,
             input,
@@ -107,7 +107,7 @@ impl Asked {
 /// state, planned action and cause. `crm explain`, the problem list of `crm status` and the log all
 /// use these sentences.
 pub(crate) fn about(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
-    told::about(outcome, top, parts)
+    summary::about(outcome, top, parts)
 }
 
 /// Returns such sentences for up to `most` resources that the transition changes, followed by a

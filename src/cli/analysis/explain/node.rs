@@ -3,15 +3,15 @@
 use serde_json::{Value, json};
 
 use super::{
-    Asked, Shots, candidates,
-    fate::{self, Does},
-    resource, root, transition, words,
+    Asked, Shots, candidates, cause_text,
+    planned_outcome::{self, Does},
+    resource, root_cause, transition,
 };
 use crate::{
     graph::Task,
     policy::{
         NodeIdx, Outcome, RscIdx,
-        report::{ActionCause, Cause, Effect},
+        causes::{ActionCause, Cause, Effect},
     },
     terms::text,
     xml::Element,
@@ -51,7 +51,7 @@ pub(crate) fn explain(asked: &Asked, node: NodeIdx, scores: bool) -> (String, Va
         false => short(&said, &lines),
     };
     let json = json!({
-        "node": words::name(outcome, node),
+        "node": cause_text::name(outcome, node),
         "state": state,
         "answer": said,
         "resources": lines.iter().map(|line| json!({
@@ -147,7 +147,10 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
     };
     let here = facts.handled.iter().filter(|(_, on, _)| *on == node);
     for (.., how) in here {
-        said.push(format!("Recorded failure: {}.", words::cause(outcome, how)));
+        said.push(format!(
+            "Recorded failure: {}.",
+            cause_text::cause(outcome, how)
+        ));
     }
     if it.health != crate::terms::Score::ZERO {
         let attributes: Vec<String> = it
@@ -168,11 +171,11 @@ fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
     let running: Vec<&str> = it
         .running
         .iter()
-        .map(|rsc| words::id(outcome, *rsc))
+        .map(|rsc| cause_text::id(outcome, *rsc))
         .collect();
     said.push(match running.as_slice() {
         [] => "It runs no resources.".to_owned(),
-        names => format!("It runs {}.", words::listed(names)),
+        names => format!("It runs {}.", cause_text::listed(names)),
     });
     (said, state)
 }
@@ -219,7 +222,7 @@ fn node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<&ActionCause> {
 fn orders(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
     let mut said = Vec::new();
     for action in node_actions(outcome, node) {
-        let what = words::action(outcome, action.action);
+        let what = cause_text::action(outcome, action.action);
         let why = transition::reasons(outcome, action, Effect::Required);
         let specific: Vec<String> = why
             .iter()
@@ -237,7 +240,7 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
     let it = &outcome.facts.rscs[rsc];
     let scores = resource::final_scores(outcome, rsc);
     let score = scores.get(&node).copied();
-    let planned = words::placed(outcome, rsc) == Some(node);
+    let planned = cause_text::placed(outcome, rsc) == Some(node);
     let bans = outcome
         .causes
         .of_score(rsc, node)
@@ -245,7 +248,7 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
     let available = outcome.facts.nodes[node].available();
     let why = match (planned, bans, score) {
         (true, ..) => {
-            let fate = fate::of(outcome, rsc);
+            let fate = planned_outcome::of(outcome, rsc);
             let what = match fate.does {
                 _ if fate.blocked => "its planned action is blocked",
                 Does::Stop => "will be stopped",
@@ -255,11 +258,11 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
                 Does::Demote => "will be demoted",
                 _ => "stays",
             };
-            let best = words::best(outcome, rsc, node);
+            let best = cause_text::best(outcome, rsc, node);
             let why = if matches!(what, "stays" | "will be started here") {
-                best.map(|(score, why)| words::gives(&why, score))
+                best.map(|(score, why)| cause_text::gives(&why, score))
             } else {
-                root::of(outcome, rsc, rsc).map(|root| root.why)
+                root_cause::of(outcome, rsc, rsc).map(|root| root.why)
             };
             match why {
                 Some(why) => format!("{what}: {why}"),
@@ -272,7 +275,7 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
         (_, Some(found), _) => {
             format!(
                 "may not run here: {}",
-                words::contribution(outcome, found, rsc)
+                cause_text::contribution(outcome, found, rsc)
             )
         }
         (_, None, Some(score)) if score.is_minus_infinite() && available => {
@@ -280,10 +283,10 @@ fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
         }
         (_, None, None) => "may not run here: no constraint allows it".to_owned(),
         _ if !available => "blocked by the state of this node".to_owned(),
-        _ => match words::placed(outcome, rsc) {
+        _ => match cause_text::placed(outcome, rsc) {
             Some(other) => format!(
                 "may run here, but {} has an equal or higher score",
-                words::name(outcome, other)
+                cause_text::name(outcome, other)
             ),
             None => "may run here, but is not placed on any node".to_owned(),
         },

@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{
-    Asked,
-    change::Trials,
-    fate,
-    nodes::{OfNode, obstacles, of_node},
-    root, told, words,
+    Asked, cause_text,
+    node_scores::{OfNode, obstacles, of_node},
+    planned_outcome, root_cause,
+    suggestions::Trials,
+    summary,
 };
 use crate::{
     policy::{
         NodeIdx, Outcome, RscIdx,
-        report::{ActionCause, Effect, ScoreLine},
+        causes::{ActionCause, Effect, ScoreLine},
     },
     terms::Score,
 };
@@ -47,7 +47,7 @@ pub(crate) struct Candidate {
 
 /// Explains a resource, including its members.
 pub(crate) fn story(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Story {
-    let told = told::of(asked, &mut Trials::of(asked), top, only);
+    let told = summary::of(asked, &mut Trials::of(asked), top, only);
     let changes = told.changes.iter();
     Story {
         changes: changes
@@ -63,7 +63,7 @@ pub(crate) fn tables(asked: &Asked, top: RscIdx) -> Vec<(String, Vec<Candidate>)
     let outcome = &asked.outcome;
     let leaves = outcome.facts.leaves(top).into_iter();
     let table = |rsc| {
-        let id = words::id(outcome, rsc).to_owned();
+        let id = cause_text::id(outcome, rsc).to_owned();
         (id, candidates(outcome, rsc, None))
     };
     leaves.map(table).collect()
@@ -119,8 +119,8 @@ struct Answer {
     running: Vec<String>,
     role: String,
     planned: Option<String>,
-    fate: fate::Fate,
-    told: told::Told,
+    fate: planned_outcome::Fate,
+    told: summary::Told,
     nodes: Vec<OfNode>,
     actions: Vec<Value>,
 }
@@ -128,15 +128,15 @@ struct Answer {
 fn answer(asked: &Asked, trials: &mut Trials<'_>, rsc: RscIdx, only: Option<NodeIdx>) -> Answer {
     let outcome = &asked.outcome;
     let it = &outcome.facts.rscs[rsc];
-    let name = |node: NodeIdx| words::name(outcome, node).to_owned();
+    let name = |node: NodeIdx| cause_text::name(outcome, node).to_owned();
     let actions = required(outcome, rsc).into_iter();
     Answer {
         rsc: it.id.to_string(),
         running: it.active.iter().map(|node| name(*node)).collect(),
         role: it.role.to_string(),
-        planned: words::placed(outcome, rsc).map(name),
-        fate: fate::of(outcome, rsc),
-        told: told::of(asked, trials, rsc, only),
+        planned: cause_text::placed(outcome, rsc).map(name),
+        fate: planned_outcome::of(outcome, rsc),
+        told: summary::of(asked, trials, rsc, only),
         nodes: nodes(outcome, rsc, only),
         actions: actions.map(|action| action_json(outcome, action)).collect(),
     }
@@ -163,17 +163,23 @@ pub(super) fn why_nowhere(outcome: &Outcome, rsc: RscIdx) -> String {
     if facts.rscs[rsc].flags.blocked {
         let mut handled = facts.handled.iter();
         let why = handled.find(|(whose, ..)| *whose == rsc);
-        let why = why.map(|(.., how)| words::cause(outcome, how));
+        let why = why.map(|(.., how)| cause_text::cause(outcome, how));
         return why.unwrap_or_else(|| "an unrecoverable failure blocks it".to_owned());
     }
-    let placed = words::placed(outcome, rsc);
-    if let Some(target) = placed.filter(|_| !fate::arrives(outcome, rsc)) {
-        let why = root::of(outcome, rsc, rsc).map(|root| root.why);
+    let placed = cause_text::placed(outcome, rsc);
+    if let Some(target) = placed.filter(|_| !planned_outcome::arrives(outcome, rsc)) {
+        let why = root_cause::of(outcome, rsc, rsc).map(|root| root.why);
         let why = why.unwrap_or_else(|| "it can't be started now".to_owned());
-        return format!("it should run on {}: {why}", words::name(outcome, target));
+        return format!(
+            "it should run on {}: {why}",
+            cause_text::name(outcome, target)
+        );
     }
     if let Some(target) = placed {
-        return format!("it is to be started on {}", words::name(outcome, target));
+        return format!(
+            "it is to be started on {}",
+            cause_text::name(outcome, target)
+        );
     }
     format!(
         "no node may run it{}",
@@ -196,13 +202,13 @@ pub(super) fn action_json(outcome: &Outcome, action: &ActionCause) -> Value {
     let whom = outcome.whom(action.action);
     let because = |effect: Effect| -> Vec<Value> {
         let own = action.causes.iter().filter(|it| it.0 == effect);
-        let own = own.map(|(_, cause)| words::cause_json(outcome, cause));
+        let own = own.map(|(_, cause)| cause_text::cause_json(outcome, cause));
         let others = outcome.causes.consequences.iter();
         let others = others.filter(|it| it.action == action.action && it.effect == effect);
         let others = others.map(|it| {
             json!({
                 "action": it.by.0,
-                "cause": words::action(outcome, it.by),
+                "cause": cause_text::action(outcome, it.by),
                 "constraint": it.constraint.as_deref(),
             })
         });
@@ -217,8 +223,8 @@ pub(super) fn action_json(outcome: &Outcome, action: &ActionCause) -> Value {
     json!({
         "number": action.action.0,
         "task": whom.as_ref().map(|whom| whom.task.to_string()),
-        "resource": whom.as_ref().and_then(|whom| whom.rsc).map(|rsc| words::id(outcome, rsc)),
-        "node": whom.as_ref().and_then(|whom| whom.node).map(|node| words::name(outcome, node)),
+        "resource": whom.as_ref().and_then(|whom| whom.rsc).map(|rsc| cause_text::id(outcome, rsc)),
+        "node": whom.as_ref().and_then(|whom| whom.node).map(|node| cause_text::name(outcome, node)),
         "interval_ms": whom.as_ref().map(|whom| whom.interval_ms),
         "runnable": action.runnable,
         "reason": action.reason.as_deref(),
@@ -232,11 +238,11 @@ fn told_to_stop(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
     if outcome.facts.options.stop_all_resources {
         return Some("stop-all-resources=true".to_owned());
     }
-    let whose = root::told_to_stop(outcome, rsc)?;
+    let whose = root_cause::told_to_stop(outcome, rsc)?;
     Some(if whose == rsc {
         "target-role=Stopped".to_owned()
     } else {
-        format!("target-role=Stopped of {}", words::id(outcome, whose))
+        format!("target-role=Stopped of {}", cause_text::id(outcome, whose))
     })
 }
 
@@ -280,7 +286,7 @@ fn as_json(answer: &Answer) -> Value {
 
 /// Returns each node's score for a primitive, with its contributions.
 fn candidates(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<Candidate> {
-    let planned = words::placed(outcome, rsc).map(|node| words::name(outcome, node));
+    let planned = cause_text::placed(outcome, rsc).map(|node| cause_text::name(outcome, node));
     let candidate = |node: OfNode| Candidate {
         chosen: planned == Some(node.name.as_str()),
         score: node.score.map(|score| score.to_string()),
@@ -304,7 +310,7 @@ fn table(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> String {
     let candidates = candidates(outcome, rsc, only);
     let widths = candidates.iter().map(|it| it.node.len());
     let width = widths.max().unwrap_or(0).max(4);
-    let id = words::id(outcome, rsc);
+    let id = cause_text::id(outcome, rsc);
     let mut out = format!("\n{:width$}  {:>9}  because ({id})\n", "node", "score");
     for it in &candidates {
         let mark = if it.chosen { "  <- chosen" } else { "" };

@@ -1,8 +1,8 @@
 //! Time-based changes: failure expiry, reconnection attempts and date rules.
 
-use super::{Asked, nodes, words};
+use super::{Asked, cause_text, node_scores};
 use crate::{
-    policy::{DateVerdict, RscIdx, judge_date, report::Cause},
+    policy::{DateVerdict, RscIdx, causes::Cause, judge_date},
     terms::{DateTime, Score, span},
     xml::Element,
 };
@@ -31,7 +31,7 @@ fn failures(asked: &Asked, rsc: RscIdx) -> Vec<String> {
     let facts = &asked.outcome.facts;
     let mut told = Vec::new();
     for node in &facts.node_order {
-        let found = nodes::bans(&asked.outcome, rsc, *node);
+        let found = node_scores::bans(&asked.outcome, rsc, *node);
         let whose = found.iter().find_map(|ban| match ban.cause {
             Cause::Threshold { rsc, .. } => Some(rsc),
             _ => None,
@@ -42,7 +42,7 @@ fn failures(asked: &Asked, rsc: RscIdx) -> Vec<String> {
             continue;
         }
         let it = &facts.rscs[whose];
-        let (id, name) = (&it.id, words::name(&asked.outcome, *node));
+        let (id, name) = (&it.id, cause_text::name(&asked.outcome, *node));
         let timeout_ms = it.failure_timeout_ms;
         if timeout_ms == 0 || facts.timeouts_off.contains(&whose) || last_s == 0 {
             told.push(format!(
@@ -66,7 +66,7 @@ fn connection(asked: &Asked, rsc: RscIdx) -> Option<String> {
     let it = &facts.rscs[rsc];
     let interval_ms = it.reconnect_interval_ms;
     let failed = facts.failed_ops.iter().any(|op| op.rsc == rsc);
-    if interval_ms == 0 || !failed || words::placed(&asked.outcome, rsc).is_some() {
+    if interval_ms == 0 || !failed || cause_text::placed(&asked.outcome, rsc).is_some() {
         return None;
     }
     let at = DateTime::from_epoch(asked.outcome.graph.recheck_by?);
@@ -79,7 +79,7 @@ fn connection(asked: &Asked, rsc: RscIdx) -> Option<String> {
 
 /// Describes when date expressions in the resource's location constraints start or end.
 fn dates(asked: &Asked, rsc: RscIdx) -> Vec<String> {
-    let family = nodes::family(&asked.outcome, rsc);
+    let family = node_scores::family(&asked.outcome, rsc);
     let own = |id: &str| {
         let mut family = family.iter();
         family.any(|member| asked.outcome.facts.rscs[*member].xml_id.as_str() == id)

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{Asked, resource, words};
+use super::{Asked, cause_text, resource};
 use crate::{
-    cli::{admin::plan::summary, show::exact::moment},
+    cli::{admin::plan::summary, show::json_fields::moment},
     graph::{Action, ActionId, ActionKind, Graph},
     policy::{
         Outcome,
-        report::{ActionCause, Effect},
+        causes::{ActionCause, Effect},
     },
     terms::DateTime,
 };
@@ -42,7 +42,7 @@ pub(crate) fn explain(asked: &Asked, name: Option<&str>) -> (String, Value) {
     if !blocked.is_empty() {
         text.push_str("\nRequired but blocked actions:\n");
         for action in &blocked {
-            let what = words::action(outcome, action.action);
+            let what = cause_text::action(outcome, action.action);
             text.push_str(&format!("     {what}\n"));
             let why = reasons(outcome, action, Effect::Blocked);
             for why in why.iter().take(REASONS) {
@@ -80,7 +80,7 @@ fn is_nowhere(outcome: &Outcome, action: &ActionCause) -> bool {
         whom.node.is_none()
             && whom
                 .rsc
-                .is_some_and(|rsc| words::placed(outcome, rsc).is_none())
+                .is_some_and(|rsc| cause_text::placed(outcome, rsc).is_none())
     })
 }
 
@@ -122,7 +122,7 @@ fn short(asked: &Asked, name: Option<&str>) -> String {
 
 /// Formats an action with its reasons.
 fn told(outcome: &Outcome, step: &Action) -> String {
-    let mut out = format!("{:>4} {}", step.id.0, words::action(outcome, step.id));
+    let mut out = format!("{:>4} {}", step.id.0, cause_text::action(outcome, step.id));
     if step.kind == ActionKind::Pseudo {
         out.push_str(" (pseudo action)");
     }
@@ -160,7 +160,7 @@ pub(super) fn reasons(outcome: &Outcome, action: &ActionCause, effect: Effect) -
     let own = action.causes.iter().filter(|it| it.0 == effect);
     let mut found: Vec<String> = Vec::new();
     for (_, cause) in own {
-        let text = words::cause(outcome, cause);
+        let text = cause_text::cause(outcome, cause);
         if !found.contains(&text) {
             found.push(text);
         }
@@ -169,7 +169,7 @@ pub(super) fn reasons(outcome: &Outcome, action: &ActionCause, effect: Effect) -
         if it.action != action.action || it.effect != effect {
             continue;
         }
-        let other = words::action(outcome, it.by);
+        let other = cause_text::action(outcome, it.by);
         let text = match (&it.constraint, effect) {
             (Some(id), _) => format!("{other} ({id})"),
             (None, Effect::Required) => format!("{other} requires it"),

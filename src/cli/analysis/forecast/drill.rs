@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 
 use super::{
+    converge::{Played, Standing, play},
+    durations::Times,
     outage::{Interruption, interruptions_after},
-    play::{Played, Standing, play},
-    times::Times,
 };
 use crate::{
     cli::analysis::explain,
@@ -109,7 +109,7 @@ pub(crate) fn drill(
     input: &Input,
 ) -> Result<Verdict, simulate::Error> {
     let before = facts::read(cib, input);
-    let standing = super::play::standing(&before);
+    let standing = super::converge::standing(&before);
     let times = Times::of(cib);
     let survivors = before
         .nodes
@@ -147,7 +147,7 @@ pub(crate) fn drill(
     let played = play(draft.cib(), &input)?;
     let fates = standing
         .iter()
-        .filter(|(rsc, nodes)| !nodes.is_empty() && !super::play::is_left_over(&before, rsc))
+        .filter(|(rsc, nodes)| !nodes.is_empty() && !super::converge::is_left_over(&before, rsc))
         .map(|(rsc, nodes)| (rsc.clone(), fate(rsc, nodes, &played, failure)));
     Ok(Verdict {
         failure: failure.clone(),

@@ -5,28 +5,28 @@
 //! operator.
 //! Side effects: none; pure. Uses the coordinator's policy engine and the simulator's execution.
 
+mod converge;
 mod drill;
-mod fates;
+mod drill_text;
+mod durations;
+mod guard_rails;
 mod objects;
 mod outage;
-mod play;
-mod rails;
-mod single;
+mod single_point;
 mod text;
-mod times;
 
+pub(crate) use converge::{Round, Standing, play, standing};
 pub(crate) use drill::{Failure, Fate, Verdict, drill};
-pub(crate) use fates::{away, fate_text, list};
+pub(crate) use drill_text::{away, fate_text, list};
+pub(crate) use guard_rails::Rail;
 pub(crate) use objects::Object;
 pub(crate) use outage::Interruption;
-pub(crate) use play::{Round, Standing, play, standing};
-pub(crate) use rails::Rail;
-pub(crate) use single::{Prospect, each_loss, single_failures, single_losses};
+pub(crate) use single_point::{Prospect, each_loss, single_failures, single_losses};
 pub(crate) use text::{as_json, as_text};
 
+use durations::Times;
 use objects::objects;
 use outage::interruptions;
-use times::Times;
 
 use crate::{
     policy::Input,
@@ -82,7 +82,7 @@ pub(crate) fn forecast(
         deeds: deeds.collect(),
         actions: with.actions(),
         interruptions: interruptions(&without.standing, &with.rounds, &times),
-        rails: rails::newly(&without, &with, new),
+        rails: guard_rails::newly(&without, &with, new),
         settles: with.settled,
         due_anyway: without.actions(),
     })

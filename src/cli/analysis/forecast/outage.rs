@@ -12,8 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    play::{Round, Standing},
-    times::{Times, base},
+    converge::{Round, Standing},
+    durations::{Times, base},
 };
 use crate::{
     graph::{Action, ActionId, ActionKind, Graph, Task},

@@ -192,8 +192,8 @@ fn warns_once_when_safety_is_disabled() {
 
 #[test]
 fn clone_instances_share_a_base_id_for_durations() {
-    assert_eq!(times::base("web:12"), "web");
-    assert_eq!(times::base("a:b"), "a:b");
+    assert_eq!(durations::base("web:12"), "web");
+    assert_eq!(durations::base("a:b"), "a:b");
 }
 
 fn lost(name: &str, quorate: bool) -> Failure {

@@ -7,9 +7,9 @@ use crate::{
         admin::load::{self, How, Language, Text},
         args::{Apply, Committing},
         cmd::commit,
+        decode,
         failure::Failure,
         shell::Shell,
-        written,
     },
     terms::CrmExit,
     xml::Limits,
@@ -40,7 +40,7 @@ fn read_input(shell: &mut Shell, file: &str) -> Result<String, Failure> {
         )
         .cure("split it, and load the parts one after the other"));
     }
-    let (text, doubt) = written::text(file, &bytes)?;
+    let (text, doubt) = decode::text(file, &bytes)?;
     if let Some(doubt) = doubt {
         shell.warn(&doubt);
     }

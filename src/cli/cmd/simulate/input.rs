@@ -9,7 +9,7 @@ use thiserror::Error;
 use super::args::Source;
 use crate::cib::{self, Cib, Violation, config::chains};
 use crate::cli::access::reach;
-use crate::cli::saved;
+use crate::cli::scheduler_inputs;
 use crate::terms::CrmExit;
 use crate::xml::{self, Element, Limits};
 
@@ -107,7 +107,7 @@ fn check_chains(name: &str, cib: &Element) -> Result<(), Error> {
 fn file(path: &Path) -> std::io::Result<Vec<u8>> {
     let bytes = std::fs::read(path)?;
     if path.extension().is_some_and(|end| end == "bz2") {
-        return saved::unpack(&bytes);
+        return scheduler_inputs::unpack(&bytes);
     }
     Ok(bytes)
 }
@@ -162,6 +162,6 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Taken, Error> {
         cib,
         notes,
         // Inputs saved by a coordinator are complete, so that its decision is reproducible.
-        sanitized: saved::transition_of(bytes).is_none(),
+        sanitized: scheduler_inputs::transition_of(bytes).is_none(),
     })
 }

@@ -5,9 +5,9 @@
 //! Side effects: reads and writes the named files; reads the clock.
 
 mod args;
-mod decide;
-mod doubts;
+mod format;
 mod input;
+mod option_warnings;
 mod profile;
 mod report;
 
@@ -248,7 +248,7 @@ fn simulate(options: &Options, report: &mut Report, left: &mut Left) -> Result<C
         // XML output is read by scripts, which need no usage warnings.
         report
             .errors
-            .extend(doubts::doubts(options, &facts, wall_s));
+            .extend(option_warnings::doubts(options, &facts, wall_s));
     }
     let wanted = Wanted {
         inactive: true,

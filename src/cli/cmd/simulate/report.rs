@@ -1,6 +1,6 @@
 //! Output of a simulation run, as text or XML.
 
-use crate::cli::dialect;
+use crate::cli::api_version;
 use crate::cli::show::{self, Entry, Page, Wanted, xml};
 use crate::policy::Outcome;
 use crate::policy::facts::Facts;
@@ -9,7 +9,7 @@ use crate::terms::CrmExit;
 use crate::xml::{Element, write};
 
 use super::args::{Format, Options};
-use super::decide;
+use super::format;
 
 /// Accumulated output and lines for standard error.
 pub(super) struct Report {
@@ -38,7 +38,7 @@ impl Report {
             Format::Text => self.page.into_text(),
             Format::Xml => {
                 let document = xml::envelope(request, self.elements, exit, &self.errors);
-                write::pretty(&dialect::spoken_here(document))
+                write::pretty(&api_version::spoken_here(document))
             }
             Format::Nothing => String::new(),
         }
@@ -146,10 +146,10 @@ impl Report {
         if self.is_xml() {
             let (scores, utilization) = (options.scores, options.utilization);
             self.elements
-                .push(decide::scores_element(outcome, scores, utilization));
+                .push(format::scores_element(outcome, scores, utilization));
             return;
         }
-        let lines = decide::score_lines(outcome, options.scores, options.utilization);
+        let lines = format::score_lines(outcome, options.scores, options.utilization);
         if self.quiet {
             for line in &lines {
                 self.page.line(line);
@@ -172,11 +172,11 @@ impl Report {
             return;
         }
         if self.is_xml() {
-            self.elements.push(decide::summary_element(outcome));
+            self.elements.push(format::summary_element(outcome));
         } else {
             self.section(
                 "Transition Summary",
-                &items(&decide::summary_lines(outcome)),
+                &items(&format::summary_lines(outcome)),
             );
         }
     }

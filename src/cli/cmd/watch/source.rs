@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use crate::cli::{args, failure::Failure, saved};
+use crate::cli::{args, failure::Failure, scheduler_inputs};
 use crate::process::{self, How, Spec};
 use crate::terms::CrmExit;
 use crate::xml::Limits;
@@ -132,7 +132,7 @@ fn mark(text: &[u8]) -> u64 {
 fn read(path: &Path) -> Result<Look, Failure> {
     let name = path.display().to_string();
     let bytes = std::fs::read(path).and_then(|bytes| match bytes.starts_with(b"BZh") {
-        true => saved::unpack(&bytes),
+        true => scheduler_inputs::unpack(&bytes),
         false => Ok(bytes),
     });
     let text = bytes.map_err(|error| {

@@ -1,7 +1,7 @@
+mod keywords;
 mod mixed;
 mod servers;
 mod tracks;
-mod words;
 
 use crate::cli::import::tests::{around, broken, imported, source, text, told};
 use crate::cli::import::{Kind, Source, Surroundings, import};

@@ -11,9 +11,9 @@
 
 mod alert;
 mod check;
+mod fifo_reader;
 mod params;
-mod place;
-mod reader;
+mod placement;
 mod server;
 mod speaker;
 mod vip;
@@ -54,7 +54,7 @@ pub(super) fn write(hosts: &[Host], alerts: &str, draft: &mut Draft) -> Result<(
             true => speaker::resources(target, &mut written, draft)?,
             false => vip::resources(target, &mut written, draft)?,
         };
-        place::priorities(target, &name, hosts, draft)?;
+        placement::priorities(target, &name, hosts, draft)?;
         checks.tracked(target, &name, draft)?;
         if !is_mixed {
             alert::notify(target, &name, &ids, alerts, draft)?;
@@ -63,9 +63,9 @@ pub(super) fn write(hosts: &[Host], alerts: &str, draft: &mut Draft) -> Result<(
         placed.push((target, name));
     }
     checks.write(hosts, draft)?;
-    place::settled(&targets, hosts, draft)?;
+    placement::settled(&targets, hosts, draft)?;
     let clones = server::write(hosts, &placed, &mut told, draft)?;
-    reader::write(hosts, &placed, &clones, alerts, draft)?;
+    fifo_reader::write(hosts, &placed, &clones, alerts, draft)?;
     alert::mail(hosts, &told, alerts, draft)?;
     if let Some(at) = targets.first().map(|target| target.at) {
         unfenced(at, hosts, draft)?;

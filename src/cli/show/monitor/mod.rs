@@ -5,10 +5,10 @@
 //! Side effects: none; pure except for reading the current time.
 
 mod html;
-mod look;
+mod options;
 mod sections;
 mod view;
 
 pub(crate) use html::Head;
-pub(crate) use look::{Form, Look, Page, document, xml};
+pub(crate) use options::{Form, Look, Page, document, xml};
 pub(crate) use sections::{Change, Sections, Selection};

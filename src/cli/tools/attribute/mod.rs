@@ -14,7 +14,7 @@ use crate::{
     cli::{
         admin::{
             attribute::{self, Found, Place, known},
-            manager,
+            attribute_manager,
             node::attribute_node,
             object::{self, Set},
         },
@@ -260,11 +260,11 @@ fn managed(
 ) -> Result<bool, Failure> {
     let set = asked.set.as_deref();
     match (&asked.value, asked.delete) {
-        (_, true) => manager::set(&mut *tool.access, uname, name, None, set),
+        (_, true) => attribute_manager::set(&mut *tool.access, uname, name, None, set),
         (Some(value), false) if !asked.query => {
-            manager::set(&mut *tool.access, uname, name, Some(value), set)
+            attribute_manager::set(&mut *tool.access, uname, name, Some(value), set)
         }
-        _ if found.is_empty() => match manager::get(&mut *tool.access, uname, name) {
+        _ if found.is_empty() => match attribute_manager::get(&mut *tool.access, uname, name) {
             Some(value) => {
                 said(tool, "status", name, &value, asked)?;
                 Ok(true)

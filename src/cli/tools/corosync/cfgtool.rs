@@ -2,7 +2,7 @@
 
 use crate::{
     cli::{
-        admin::ring::Ring,
+        admin::membership::Ring,
         failure::Failure,
         tools::{
             options::{Options, help},

@@ -5,7 +5,7 @@ use std::io::Write as _;
 
 use crate::{
     cli::{
-        admin::ring::Ring,
+        admin::membership::Ring,
         failure::Failure,
         show::quorum::{self, Order, Style},
         tools::{

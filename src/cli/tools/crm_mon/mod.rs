@@ -371,7 +371,7 @@ fn one_page(
 /// Wraps elements in the XML result envelope.
 fn framed(tool: &Tool, elements: Vec<Element>, exit: CrmExit, errors: &[String]) -> String {
     let document = show::xml::envelope(&tool.answer.request, elements, exit, errors);
-    write::pretty(&crate::cli::dialect::spoken_here(document))
+    write::pretty(&crate::cli::api_version::spoken_here(document))
 }
 
 /// Continues in a background process. Startup errors are reported first, and the output and pid

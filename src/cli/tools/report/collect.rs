@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use regex::Regex;
 
 use crate::{
-    cli::{admin::node::local_node, failure::Failure, saved, tools::tool::Tool},
+    cli::{admin::node::local_node, failure::Failure, scheduler_inputs, tools::tool::Tool},
     process::{self, How, Spec},
     rpc::{NodeConfig, Paths},
     xml::{self, Limits, write},
@@ -182,16 +182,18 @@ impl Report<'_> {
     /// Adds the scheduler inputs in the time range. One with masked values is rewritten without the
     /// DC's marker that it is complete.
     fn inputs(&mut self, data: &Path) {
-        let names = match saved::list(data) {
+        let names = match scheduler_inputs::list(data) {
             Ok(names) => names,
             Err(error) => {
-                self.missing
-                    .push(format!("{}: {error}", saved::folder(data).display()));
+                self.missing.push(format!(
+                    "{}: {error}",
+                    scheduler_inputs::folder(data).display()
+                ));
                 return;
             }
         };
         for name in names {
-            let path = saved::file(data, name);
+            let path = scheduler_inputs::file(data, name);
             if !self.is_of_the_time(&path) {
                 continue;
             }
@@ -213,7 +215,7 @@ impl Report<'_> {
 
     fn input(&self, path: &Path) -> std::io::Result<Vec<u8>> {
         let packed = std::fs::read(path)?;
-        let text = saved::unpack(&packed)?;
+        let text = scheduler_inputs::unpack(&packed)?;
         let mut root = xml::parse(&text, &Limits::STORED).map_err(std::io::Error::other)?;
         if self.masks.element(&mut root) == 0 {
             return Ok(packed);

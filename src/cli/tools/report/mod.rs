@@ -7,9 +7,9 @@
 
 mod collect;
 mod mask;
-mod others;
+mod merge;
+mod peers;
 mod period;
-mod whole;
 
 use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -214,13 +214,13 @@ fn everything(
         masks: asked.masks.clone(),
         patterns: asked.patterns.clone(),
     };
-    let others = others::begin(tool, asked, &wanted, &own, paths);
+    let others = peers::begin(tool, asked, &wanted, &own, paths);
     let also_own = asked.single || asked.nodes.is_empty() || asked.nodes.contains(&own);
     let collected = match also_own || others.is_empty() {
         true => Some(collect::all(&own, asked, period, masks, paths)?),
         false => None,
     };
-    let parts = others::fetch(tool, asked, &wanted, &others)?;
+    let parts = peers::fetch(tool, asked, &wanted, &others)?;
     let names = others.into_iter().map(|other| other.name);
     let parts: Vec<_> = names.zip(parts).collect();
     for (name, why) in parts
@@ -233,7 +233,7 @@ fn everything(
     }
     Ok(match (collected, parts.as_slice()) {
         (Some(collected), []) => collected,
-        (collected, parts) => whole::of(collected, parts, &own, period),
+        (collected, parts) => merge::of(collected, parts, &own, period),
     })
 }
 

@@ -7,7 +7,7 @@ use crate::{
     xml::Element,
 };
 
-use super::look::item_list;
+use super::query::item_list;
 
 /// `--list-standards`.
 pub(super) fn standards(tool: &mut Tool) -> Result<(), Failure> {

@@ -12,9 +12,9 @@ use crate::{
     },
     policy::{
         ColIdx, RscIdx,
+        causes::Cause,
         constraints::{self, Colocation, Constraints},
         facts::Facts,
-        report::Cause,
     },
     terms::Role,
     xml::Element,

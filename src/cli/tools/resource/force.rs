@@ -2,7 +2,7 @@
 
 use crate::{
     cli::{
-        admin::by_hand::{self, Ran, Subject, Task},
+        admin::run_agent::{self, Ran, Subject, Task},
         failure::Failure,
         show::{self, xml::text_element},
         tools::tool::Tool,
@@ -24,7 +24,7 @@ pub(super) fn run(tool: &mut Tool, asked: &Asked, task: Task) -> Result<(), Fail
     if let Some(level) = &asked.level {
         subject.check_level(level);
     }
-    let ran = by_hand::run(subject, task, asked.timeout_ms)?;
+    let ran = run_agent::run(subject, task, asked.timeout_ms)?;
     tool.line(&show::by_hand(&ran))?;
     tool.element(element(&ran, &asked.pairs));
     ran.result()

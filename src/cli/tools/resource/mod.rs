@@ -11,9 +11,9 @@ mod constraints;
 mod digests;
 mod force;
 mod locations;
-mod look;
 mod metadata;
 mod params;
+mod query;
 mod why;
 
 pub(crate) use metadata::meta_attributes;
@@ -21,11 +21,12 @@ pub(crate) use metadata::meta_attributes;
 use crate::{
     cli::{
         admin::{
-            by_hand::{self, Task},
             facts::{facts_of, find, known_node, running_on},
             object::{self, Set},
             resource::{self, no_resource},
-            restart, wait,
+            restart,
+            run_agent::{self, Task},
+            wait,
         },
         failure::Failure,
         show,
@@ -247,7 +248,7 @@ fn take(asked: &mut Asked, name: &'static str, given: String) -> Result<(), Fail
         "class" => asked.class = Some(given),
         "agent" => asked.agent = Some(given),
         "provider" => asked.provider = Some(given),
-        "option" => asked.pairs.push(by_hand::parameter(&given)?),
+        "option" => asked.pairs.push(run_agent::parameter(&given)?),
         "timeout" => {
             let wrong =
                 |_| Failure::usage(format!("--timeout {given}: expected a time such as 30s"));
@@ -299,8 +300,8 @@ fn check_agent(asked: &Asked) -> Result<(), Failure> {
 
 fn dispatch(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
     match asked.command {
-        "list" => look::list(tool),
-        "list-raw" => look::list_raw(tool),
+        "list" => query::list(tool),
+        "list-raw" => query::list_raw(tool),
         "list-operations" => operations(tool, asked, true),
         "list-all-operations" => operations(tool, asked, false),
         "list-options" => metadata::options(tool, &asked.given, asked.all),
@@ -309,12 +310,12 @@ fn dispatch(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {
         "list-agents" => agents::agents(tool, &asked.given),
         "list-ocf-alternatives" => agents::alternatives(tool, &asked.given),
         "show-metadata" => agents::metadata(tool, &asked.given),
-        "query-xml" => look::query(tool, asked, true),
-        "query-xml-raw" => look::query(tool, asked, false),
+        "query-xml" => query::query(tool, asked, true),
+        "query-xml-raw" => query::query(tool, asked, false),
         "get-parameter" => params::get(tool, asked),
         "set-parameter" => params::set(tool, asked),
         "delete-parameter" => params::delete(tool, asked),
-        "locate" => look::locate(tool, asked),
+        "locate" => query::locate(tool, asked),
         "constraints" => constraints::show(tool, asked),
         "why" => why::show(tool, asked),
         "move" => locations::relocate(tool, asked),

@@ -19,7 +19,7 @@ use crate::{
     xml::{Element, id_of},
 };
 
-use super::{Asked, Kind, constraints::followers, look::item_list};
+use super::{Asked, Kind, constraints::followers, query::item_list};
 
 /// Prints the effective value.
 pub(super) fn get(tool: &mut Tool, asked: &Asked) -> Result<(), Failure> {

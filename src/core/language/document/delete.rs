@@ -1,6 +1,6 @@
 //! Deletes objects, along with references to them and parents that become empty.
 
-use super::{Document, ids, is_resource, name, places::Places, tree::path_to};
+use super::{Document, ids, index::Places, is_resource, name, tree::path_to};
 use crate::cib::config::constraint::ENDS;
 use crate::language::parse::Place;
 use crate::xml::Element;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::super::report::Cause;
+use super::super::causes::Cause;
 use super::super::{NodeIdx, RscIdx};
 use super::plan::{ActIdx, Key, Kinds, Side, Task};
 use super::{Make, request};

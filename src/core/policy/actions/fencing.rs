@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use super::super::causes::Cause;
 use super::super::facts::{Facts, Kind, NodeKind, QuorumPolicy};
-use super::super::report::Cause;
 use super::super::{NodeIdx, RscIdx};
 use super::Make;
 use super::plan::{ActIdx, Flags, Key, Kinds, Order, Origin, Plan, Side, Task};

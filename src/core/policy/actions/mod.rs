@@ -4,10 +4,12 @@
 //! Side effects: none (pure).
 
 mod bundle;
+pub mod causes;
 mod cleanup;
 mod clone;
 pub(super) mod fencing;
 mod group;
+mod history_requests;
 mod migration;
 pub(super) mod notify;
 mod orders;
@@ -19,16 +21,14 @@ pub(super) mod reconfigure;
 mod recurring;
 mod remote;
 pub(super) mod request;
-mod steps;
-pub mod why;
-mod wishes;
+mod role_transitions;
 
 use super::assign::Placement;
-use super::assign::now::Now;
+use super::assign::state::Now;
+use super::causes::Cause;
 use super::constraints::Constraints;
 use super::constraints::ticket::TicketEffectKind;
 use super::facts::{Facts, Kind};
-use super::report::Cause;
 use super::{NodeIdx, RscIdx};
 use plan::{ActIdx, Kinds, Plan, Side, Task};
 
@@ -142,3 +142,7 @@ impl Make<'_> {
         request::task(&mut self.plan, self.facts, rsc, task, node, optional)
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use causes as why;

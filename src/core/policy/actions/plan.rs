@@ -7,7 +7,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use super::super::assign::now::Now;
+use super::super::assign::state::Now;
 pub use super::super::constraints::Kinds;
 pub use super::super::facts::Needs;
 use super::super::nvtable::Str;
@@ -335,7 +335,7 @@ pub struct Plan {
     /// The effects of orderings on actions, in order. Filled only when recording.
     pub because: Vec<Because>,
     /// The causes that made actions required or unrunnable, in order. Filled only when recording.
-    pub notes: Vec<super::why::Note>,
+    pub notes: Vec<super::causes::Note>,
     /// Instances unassigned for lack of a matching instance on their node, with the other resource
     /// and the ordering's origin. Filled only when recording.
     pub partless: Vec<(RscIdx, RscIdx, Origin)>,

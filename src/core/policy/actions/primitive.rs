@@ -1,8 +1,8 @@
 //! Actions that take a primitive from its current role and node to its next role and assigned node.
 //! rules/actions §8.3
 
+use super::super::causes::Cause;
 use super::super::facts::MultipleActive;
-use super::super::report::Cause;
 use super::super::{NodeIdx, RscIdx};
 use super::Make;
 use super::plan::{Flags, Task};

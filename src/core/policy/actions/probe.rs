@@ -1,7 +1,7 @@
 //! Probes for resources whose state on a node is not known from history. rules/actions §7.1
 
+use super::super::causes::Cause;
 use super::super::facts::{Facts, Kind, Replica};
-use super::super::report::Cause;
 use super::super::{Discovery, NodeIdx, NodeSet, RscIdx};
 use super::plan::{ActIdx, Expected, Flags, Key, Kinds, Side, Task};
 use super::{Make, fencing};

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use super::super::causes::Cause;
 use super::super::facts::digest::Verdict;
 use super::super::facts::{HistoryEntry, HistoryOp};
 use super::super::index::ByName;
-use super::super::report::Cause;
 use super::super::{IdxVec, NodeIdx, RscIdx};
 use super::plan::{Flags, Key, Kinds, Side, Task};
 use super::{Make, fencing, request};

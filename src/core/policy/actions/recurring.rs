@@ -1,8 +1,8 @@
 //! Recurring operations: those on the node where the resource is active, and Stopped-role monitors
 //! on the other nodes. rules/actions §8.5
 
+use super::super::causes::Cause;
 use super::super::facts::OpConfig;
-use super::super::report::Cause;
 use super::super::{NodeIdx, RscIdx};
 use super::plan::{ActIdx, Expected, Flags, Key, Kinds, Origin, Side, Task};
 use super::{Make, request};

@@ -1,7 +1,7 @@
 //! Orders actions on remote and guest nodes relative to their connection resources.
 //! rules/actions §11
 
-use super::super::report::Cause;
+use super::super::causes::Cause;
 use super::super::{NodeIdx, RscIdx};
 use super::plan::{ActIdx, Key, Kinds, Side, Task};
 use super::{Make, fencing};

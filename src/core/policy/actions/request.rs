@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use super::super::causes::Cause;
 use super::super::facts::{Facts, Needs, QuorumPolicy};
-use super::super::report::Cause;
 use super::super::{NodeIdx, RscIdx};
 use super::fencing;
 use super::plan::{ActIdx, Flags, Key, Plan, Task};

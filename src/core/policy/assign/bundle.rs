@@ -1,8 +1,8 @@
 //! Bundle assignment: places the containers like clone instances, then the other parts of each
 //! replica. rules/placement §15
 
+use super::super::causes::Cause;
 use super::super::constraints::Colocation;
-use super::super::report::Cause;
 use super::super::{NodeIdx, RscIdx};
 use super::Assign;
 use crate::terms::{Role, Score};

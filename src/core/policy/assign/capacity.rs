@@ -4,9 +4,9 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use super::super::causes::{Cause, ScoreLine};
 use super::super::facts::{Facts, Kind};
 use super::super::nvtable::Str;
-use super::super::report::{Cause, ScoreLine};
 use super::super::{ColIdx, NodeIdx, NvTable, RscIdx};
 use super::colocation::{Affects, affects, this_with, with_this};
 use super::{Assign, Placement};

@@ -6,7 +6,7 @@ use std::cmp::{Ordering, Reverse};
 use super::super::facts::{Facts, Kind};
 use super::super::{ColIdx, NodeIdx, RscIdx};
 use super::Placement;
-use super::now::Now;
+use super::state::Now;
 use crate::terms::{Role, Score};
 
 #[derive(Clone, Copy, PartialEq, Eq)]

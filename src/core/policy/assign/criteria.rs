@@ -2,10 +2,10 @@
 //! migration thresholds, exclusive discovery, and bans implied by launchers.
 //! rules/placement §6, §8, §17
 
+use super::super::causes::Cause;
 use super::super::constraints::ticket::TicketEffectKind;
 use super::super::constraints::{ImplicitBan, RoleFilter};
 use super::super::facts::{Kind, Wish};
-use super::super::report::Cause;
 use super::super::{Discovery, Entry, NodeIdx, RscIdx};
 use super::Assign;
 use crate::terms::{Role, Score};

@@ -3,14 +3,14 @@
 
 use std::cmp::{Ordering, Reverse};
 
+use super::super::causes::Cause;
 use super::super::facts::options::PlacementStrategy;
 use super::super::facts::{Facts, Kind};
-use super::super::report::Cause;
 use super::super::{IdxVec, NodeIdx, NodeTable, RscIdx};
 use super::capacity::Capacity;
 use super::colocation::{Place, attr, influences, this_with, with_this};
-use super::now::Now;
-use super::preference::{Merged, Mode, factor};
+use super::merge_preferences::{Merged, Mode, factor};
+use super::state::Now;
 use super::{Assign, Placement};
 use crate::terms::{Role, Score};
 

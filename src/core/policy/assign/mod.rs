@@ -4,32 +4,32 @@
 //! score lines.
 //! Side effects: none (pure).
 
+mod apply_colocation;
 mod bundle;
 pub(super) mod capacity;
 mod choose;
 mod clone;
 pub(super) mod colocation;
 mod criteria;
-mod effect;
 mod group;
 pub(super) mod instance;
-pub mod now;
-mod preference;
+mod merge_preferences;
 mod primitive;
 mod priority;
 mod promotable;
 mod scores;
+pub mod state;
 pub(super) mod tree;
 
+use super::causes::{Cause, Contribution, ScoreLine};
 use super::constraints::{Colocation, Constraints};
 use super::facts::options::PlacementStrategy;
 use super::facts::{Facts, Kind};
 use super::nvtable::Str;
-use super::report::{Cause, Contribution, ScoreLine};
 use super::{ColIdx, IdxVec, NodeIdx, NodeTable, RscIdx};
 use capacity::Capacity;
-use now::Now;
 use promotable::PromotionScores;
+use state::Now;
 
 /// Result of step 3: the placement of all resources. Immutable once the next step starts.
 #[derive(Debug)]
@@ -161,3 +161,7 @@ impl Assign<'_> {
         }
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use state as now;

@@ -1,9 +1,9 @@
 //! Primitive assignment: applies colocations with its primaries, then its dependents' preferences,
 //! then chooses the best remaining node. rules/placement §11
 
+use super::super::causes::{Cause, NO_PLACE, ScoreLine};
 use super::super::facts::QuorumPolicy;
 use super::super::facts::options::PlacementStrategy;
-use super::super::report::{Cause, NO_PLACE, ScoreLine};
 use super::super::{ColIdx, NodeIdx, NodeTable, RscIdx};
 use super::Assign;
 use super::colocation::{this_with, with_this};

@@ -4,7 +4,7 @@
 use std::cmp::{Ordering, Reverse};
 
 use super::super::{NodeIdx, RscIdx};
-use super::preference::{Merged, Mode};
+use super::merge_preferences::{Merged, Mode};
 use super::{Assign, instance};
 use crate::terms::Score;
 

@@ -3,14 +3,14 @@
 
 use std::cmp::Reverse;
 
+use super::super::causes::{Cause, ScoreLine};
 use super::super::constraints::RoleFilter;
 use super::super::facts::{Facts, Kind, QuorumPolicy};
 use super::super::index::ByName;
-use super::super::report::{Cause, ScoreLine};
 use super::super::{NodeIdx, RscIdx};
 use super::Assign;
 use super::colocation::{influences, this_with, with_this};
-use super::preference::{Merged, Mode, factor};
+use super::merge_preferences::{Merged, Mode, factor};
 use crate::terms::{Role, Score};
 
 /// Name prefix of the node attributes that hold promotion scores.

@@ -1,6 +1,6 @@
 //! Operations on allowed-node tables: adding scores, banning nodes, and producing score lines.
 
-use super::super::report::{Cause, Contribution, ScoreLine};
+use super::super::causes::{Cause, Contribution, ScoreLine};
 use super::super::{NodeIdx, NodeTable, RscIdx};
 use super::Assign;
 use crate::terms::Score;

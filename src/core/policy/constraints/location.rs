@@ -4,12 +4,12 @@ use regex::Regex;
 
 use super::Reader;
 use super::set::{self, Named, Set};
+use crate::policy::causes::Cause;
 use crate::policy::facts::Facts;
 use crate::policy::facts::rules::{self, RuleInput};
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::policy::nodetable::Discovery;
 use crate::policy::nvtable::Str;
-use crate::policy::report::Cause;
 use crate::terms::{Role, Score, text};
 use crate::xml::Element;
 

@@ -18,9 +18,9 @@ pub use location::{Location, RoleFilter};
 pub use ordering::{Gate, GateIdx, Kinds, OrderEnd, OrderItem, Ordering};
 pub use ticket::{TicketConstraint, TicketEffect};
 
+use super::causes::Warning;
 use super::facts::Facts;
 use super::index::{ColIdx, IdxVec, RscIdx};
-use super::report::Warning;
 use super::task::Tasks;
 use crate::xml::Element;
 

@@ -9,7 +9,7 @@ use super::super::facts::{Facts, Kind};
 use super::super::index::IdxVec;
 use super::super::ordering::derived;
 use super::super::{NodeIdx, RscIdx};
-use super::{mend, params, params::Names, prune};
+use super::{params, params::Names, prune, safety_orderings};
 use crate::graph::{
     Action, ActionId, ActionKind, Delay, Graph, NodeMaintenance, NodeRef, RscRef, Synapse,
 };
@@ -45,7 +45,7 @@ pub fn graph(facts: &Facts, place: &Placement, plan: &mut Plan) -> Graph {
     };
     build.all();
     let mut synapses = build.synapses;
-    mend::mend(facts, plan, &mut synapses);
+    safety_orderings::mend(facts, plan, &mut synapses);
     let absent = absent(facts, plan, &synapses);
     Graph {
         id: 1,

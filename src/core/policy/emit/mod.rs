@@ -4,16 +4,16 @@
 //! Side effects: none (pure).
 
 mod build;
-mod circle;
+mod cycle;
 mod drawing;
-mod mend;
 mod params;
 pub(super) mod prune;
+mod safety_orderings;
 pub mod summary;
 mod unreachable;
 
 pub use build::graph;
-pub(super) use circle::circle;
+pub(super) use cycle::circle;
 pub use drawing::drawing;
 pub use summary::{SummaryLine, summary};
 pub(super) use unreachable::leave_out;

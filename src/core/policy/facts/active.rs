@@ -2,8 +2,8 @@
 
 use super::Facts;
 use super::resource::{Kind, MultipleActive};
+use crate::policy::causes::Cause;
 use crate::policy::index::{NodeIdx, RscIdx};
-use crate::policy::report::Cause;
 use crate::terms::{Role, Score};
 
 impl Facts {

@@ -1,11 +1,11 @@
 //! The effects of a failure on the resource's role, its allowed nodes and its node
 //! (rules/input §22.7, §23.2).
 
+use super::op_result::{Run, Seen, cause_of, record_failed, set_active_role};
 use super::operation::{OnFail, OpMeta};
-use super::outcome::{Run, Seen, cause_of, record_failed, set_active_role};
 use super::{Facts, Wish, migration};
+use crate::policy::causes::Cause;
 use crate::policy::index::{NodeIdx, RscIdx};
-use crate::policy::report::Cause;
 use crate::terms::{Role, Score, Verb};
 
 /// Processes a result that is treated as a failure. // rules/input §22.7

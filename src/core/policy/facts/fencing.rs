@@ -3,8 +3,8 @@
 
 use super::options::QuorumPolicy;
 use super::{Facts, Wish};
+use crate::policy::causes::Cause;
 use crate::policy::index::{NodeIdx, RscIdx};
-use crate::policy::report::Cause;
 
 impl Facts {
     /// Whether a node can be fenced, based on what is known so far. // rules/input §27.1

@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use super::cache::Written;
 use super::digest::{Digests, Verdict};
-use super::kept::Written;
 use super::resource::Rsc;
 use super::spec::Spec;
 use crate::policy::index::{NodeIdx, RscIdx};

@@ -1,19 +1,19 @@
 //! Maps a history entry to its resource: by name, by clone instance, or to a new removed (orphaned)
 //! resource (rules/input §20).
 
+use super::cache::{self, Known};
 use super::clone::{self, strip};
 use super::history::{HistoryEntry, Recorded};
-use super::kept::{self, Known};
-use super::{Facts, Kind, Wish, failure, outcome, remote, spec, unpack};
+use super::{Facts, Kind, Wish, failure, op_result, remote, spec, unpack};
+use crate::policy::causes::Cause;
 use crate::policy::index::{NodeIdx, RscIdx};
-use crate::policy::report::Cause;
 use crate::terms::{Role, RscId, Score, text};
 use crate::xml::Element;
 
 /// Reads all entries of a node. // rules/input §19, §20
 pub(super) fn read_node(facts: &mut Facts, node: NodeIdx, resources: &Element) {
     let mut launched_removed = false;
-    let written = kept::written(facts, node, resources);
+    let written = cache::written(facts, node, resources);
     facts.history.begin(node, written.clone());
     for (position, known) in (0..).zip(written.entries.iter()) {
         if is_idle(facts, node, position, known) {
@@ -79,7 +79,7 @@ fn read_entry(facts: &mut Facts, node: NodeIdx, position: u32, known: &Known) ->
         read_lock(facts, rsc, node, entry);
     }
     let saved = std::mem::replace(&mut facts.rscs[rsc].role, Role::Unknown);
-    let run = outcome::read_ops(facts, rsc, node, at, recorded);
+    let run = op_result::read_ops(facts, rsc, node, at, recorded);
     if facts.nodes[node].online {
         wish_recurring(facts, rsc, node, recorded);
     }

@@ -3,7 +3,7 @@
 
 use super::Facts;
 use super::history::{self, HistoryOp};
-use super::outcome::{Run, Seen};
+use super::op_result::{Run, Seen};
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::terms::{Role, Verb};
 

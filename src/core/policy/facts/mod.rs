@@ -4,8 +4,10 @@
 //! actions.
 //! Side effects: none (pure).
 
+pub mod action_request;
 mod active;
 mod bundle;
+mod cache;
 mod clone;
 mod counts;
 pub mod digest;
@@ -14,16 +16,15 @@ pub mod failcount;
 mod failure;
 mod fencing;
 pub mod history;
-mod kept;
 mod mapping;
 mod meta;
 mod migration;
 pub mod node;
 pub(super) mod nvset;
 mod online;
+mod op_result;
 pub mod operation;
 pub mod options;
-mod outcome;
 mod params;
 mod passes;
 mod remote;
@@ -31,34 +32,33 @@ pub mod resource;
 pub(crate) mod rules;
 mod spec;
 mod unpack;
-pub mod wish;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use indexmap::IndexMap;
 
+pub use action_request::Wish;
 pub use bundle::AUTHKEY;
+pub use cache::Kept;
 pub use digest::{Digests, Verdict};
 pub use failcount::{FailCount, FailQuery, TimeoutsOff};
 pub use history::{History, HistoryEntry, HistoryOp, Recorded};
-pub use kept::Kept;
 pub use node::{Node, NodeKind};
 pub use operation::{Needs, OnFail, OpConfig, OpMeta};
 pub use options::{Options, QuorumPolicy};
 pub use resource::{
     Agent, Bundle, Clone, Flags, Group, Kind, MultipleActive, Pending, Replica, Requires, Rsc,
 };
-pub use wish::Wish;
 
 use self::document::{Document, Recheck};
 use self::nvset::Blocks;
 use self::spec::Spec;
+use super::causes::{Cause, Contribution, Warning};
 use super::index::{ByName, IdxVec, NodeIdx, RscIdx};
 use super::input::Input;
 use super::nodeset::NodeSet;
 use super::nvtable::{NvTable, Str};
-use super::report::{Cause, Contribution, Warning};
 use crate::cib::upgrade;
 use crate::terms::{DateTime, FEATURE_SET, RscId, Score, text};
 use crate::xml::Element;
@@ -145,7 +145,7 @@ pub(crate) struct Context {
     /// Whether a resource's most recently read entry only showed it to be inactive.
     resting: IdxVec<RscIdx, bool>,
     /// The history as parsed in the previous run.
-    recorded: kept::Recordings,
+    recorded: cache::Recordings,
     /// The definitions as parsed in the previous run; `None` without a cache.
     specs: Option<BTreeMap<Str, Arc<Spec>>>,
 }
@@ -170,7 +170,7 @@ impl std::clone::Clone for Context {
             container_stops: self.container_stops.clone(),
             stops_wished: self.stops_wished.clone(),
             resting: self.resting.clone(),
-            recorded: kept::Recordings::default(),
+            recorded: cache::Recordings::default(),
             specs: None,
         }
     }
@@ -195,7 +195,7 @@ impl Default for Context {
             container_stops: Vec::new(),
             stops_wished: BTreeSet::new(),
             resting: IdxVec::new(),
-            recorded: kept::Recordings::default(),
+            recorded: cache::Recordings::default(),
             specs: None,
         }
     }
@@ -538,6 +538,10 @@ fn definition(facts: &mut Facts, element: &Element) -> Result<Arc<Spec>, spec::I
         None => spec::read(facts, element),
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use action_request as wish;
 
 #[cfg(test)]
 mod tests;

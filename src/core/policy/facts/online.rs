@@ -5,9 +5,9 @@ use super::node::Node;
 use super::options::QuorumPolicy;
 use super::{Facts, Ticket};
 use crate::cib::status::node_state::PROBE_ALL;
+use crate::policy::causes::Cause;
 use crate::policy::index::NodeIdx;
 use crate::policy::nvtable::{NvTable, Str};
-use crate::policy::report::Cause;
 use crate::terms::{Role, Score, text};
 use crate::xml::Element;
 

@@ -2,8 +2,8 @@
 //! node's history is trusted (rules/input §19).
 
 use super::{Facts, mapping, online};
+use crate::policy::causes::Cause;
 use crate::policy::index::NodeIdx;
-use crate::policy::report::Cause;
 use crate::terms::Role;
 use crate::xml::Element;
 

@@ -8,11 +8,11 @@ use super::resource::{Definition, Flags, Group, Kind, MultipleActive, Requires, 
 use super::rules::RuleInput;
 use super::spec::{Invalid, Spec, Tag};
 use super::{Facts, bundle, clone, meta, nvset};
+use crate::policy::causes::{Cause, Contribution};
 use crate::policy::index::{NodeIdx, RscIdx};
 use crate::policy::nodeset::NodeSet;
 use crate::policy::nodetable::{Discovery, NodeTable};
 use crate::policy::nvtable::NvTable;
-use crate::policy::report::{Cause, Contribution};
 use crate::terms::{Role, RscId, Score, Standard, span, text};
 
 /// Creates the resource and all its descendants. // rules/input §9.1

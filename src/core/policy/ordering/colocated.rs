@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::super::RscIdx;
 use super::super::actions::plan::{ActIdx, Flags, Task};
 use super::super::assign::colocation;
-use super::super::report::Cause;
-use super::settle::Settle;
+use super::super::causes::Cause;
+use super::propagate::Settle;
 use crate::terms::{Role, Score};
 
 impl Settle<'_> {

@@ -3,7 +3,7 @@
 
 use super::super::RscIdx;
 use super::super::actions::plan::Plan;
-use super::super::assign::now::Now;
+use super::super::assign::state::Now;
 use super::super::assign::{Placement, instance};
 use super::super::facts::{Facts, Kind};
 use crate::terms::Role;

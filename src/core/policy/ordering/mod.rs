@@ -10,13 +10,13 @@ mod expand;
 mod instance;
 mod invalid;
 mod probes;
-mod settle;
+mod propagate;
 mod update;
 
 use super::actions::plan::Plan;
 use super::assign::Placement;
 use super::facts::Facts;
-use settle::Settle;
+use propagate::Settle;
 
 /// Expands orderings into relations and applies the relations until a fixed point is reached.
 /// rules/actions §13.4

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use super::super::actions::plan::{ActIdx, Flags, Key, Kinds, Plan, Task};
+use super::super::causes::Cause;
 use super::super::facts::Kind;
-use super::super::report::Cause;
 use super::super::{NodeIdx, RscIdx};
-use super::settle::Settle;
+use super::propagate::Settle;
 use super::{derived, instance};
 use crate::terms::Role;
 

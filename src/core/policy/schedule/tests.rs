@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::{Outcome, schedule};
 use crate::graph;
 use crate::policy::Input;
-use crate::policy::report::{Cause, Effect};
+use crate::policy::causes::{Cause, Effect};
 use crate::terms::Verb;
 use crate::xml::read;
 

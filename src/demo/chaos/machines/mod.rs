@@ -10,7 +10,7 @@
 //! time.
 
 mod audit;
-mod reach;
+mod remote_shell;
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
@@ -22,7 +22,7 @@ use clap::ValueEnum;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use self::reach::Reach;
+use self::remote_shell::Reach;
 use super::faults::Fault;
 use super::{Args, Failure, Report, TICK};
 use crate::clock::Mono;

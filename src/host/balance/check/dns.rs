@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use simple_dns::{CLASS, Name, Packet, PacketFlag, QCLASS, QTYPE, RCODE, TYPE};
 
-use super::limit::{Trouble, within};
 use super::socket;
+use super::timeout::{Trouble, within};
 use crate::balance::config::{Question, Target};
 
 /// Next query ID, used to discard late responses.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use super::limit::{Trouble, plain};
+use super::timeout::{Trouble, plain};
 use crate::balance::config::Number;
 
 const LIMIT: Duration = Duration::from_secs(5);

@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use super::limit::{Trouble, within};
+use super::timeout::{Trouble, within};
 use super::{socket, tls};
 use crate::balance::config::{HttpVersion, Pages, Target, Url};
 use crate::balance::machine::Part;

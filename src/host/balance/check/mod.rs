@@ -10,15 +10,15 @@
 mod dns;
 mod file;
 mod http;
-mod limit;
 mod ping;
 mod script;
 mod smtp;
 mod socket;
+mod timeout;
 mod tls;
 mod udp;
 
-use limit::Trouble;
+use timeout::Trouble;
 
 use super::config::{Pages, Probe};
 use super::machine::{Answer, Part};

@@ -12,8 +12,8 @@ use pnet::packet::icmpv6::echo_request::MutableEchoRequestPacket as MutableEchoR
 use pnet::packet::ipv4::Ipv4Packet;
 use socket2::{Protocol, Type};
 
-use super::limit::{Trouble, within};
 use super::socket;
+use super::timeout::{Trouble, within};
 use crate::balance::config::Target;
 
 /// Request counter, encoded in the ICMP identifier and sequence number.

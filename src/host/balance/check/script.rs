@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use super::limit::Trouble;
+use super::timeout::Trouble;
 use crate::balance::config::Script;
-use crate::balance::program;
+use crate::balance::script;
 use crate::process::How;
 
 pub(super) async fn ask(script: &Script) -> Result<i64, Trouble> {
     let limit = Duration::from_millis(script.timeout_ms);
-    let ended = program::run(&script.program, limit).await?;
+    let ended = script::run(&script.program, limit).await?;
     match (ended.how, script.weight) {
         (How::Exited(0), _) => Ok(0),
         (How::Exited(status @ 2..), Some(weight)) => Ok(i64::from(status) - 2 - i64::from(weight)),
-        (how, _) => Err(program::text(&how, limit)),
+        (how, _) => Err(script::text(&how, limit)),
     }
 }

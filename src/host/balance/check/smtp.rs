@@ -3,8 +3,8 @@
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
-use super::limit::{Trouble, within};
 use super::socket;
+use super::timeout::{Trouble, within};
 use crate::balance::config::Target;
 
 /// Maximum number of bytes read from the server.

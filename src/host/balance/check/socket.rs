@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 
-use super::limit::{Trouble, within};
+use super::timeout::{Trouble, within};
 use crate::balance::config::Target;
 
 /// Opens a TCP connection.

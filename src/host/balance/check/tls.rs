@@ -17,7 +17,7 @@ use tokio_rustls::rustls::{
     ClientConfig, ConfigBuilder, DigitallySignedStruct, Error, SignatureScheme,
 };
 
-use super::limit::{Trouble, plain};
+use super::timeout::{Trouble, plain};
 use crate::balance::config::{Identity, Tls};
 
 /// Builds the TLS client configuration. Files are read each time, so a renewed certificate applies

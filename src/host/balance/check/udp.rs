@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use super::limit::{Trouble, plain, within};
 use super::socket;
+use super::timeout::{Trouble, plain, within};
 use crate::balance::config::{Datagram, Reply, Target};
 use crate::clock::Mono;
 

@@ -12,19 +12,19 @@
 //!              shared by identical checks    one per virtual server
 //! ```
 
+mod check_state;
+mod notify;
 mod pool;
-mod pulse;
-mod told;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use check_state::Pulse;
 use pool::Pool;
-use pulse::Pulse;
 
 use super::config::{Check, Program, Service};
-use super::picture::Picture;
+use super::status::Picture;
 use super::table::Table;
 use crate::clock::Mono;
 

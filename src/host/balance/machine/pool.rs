@@ -6,11 +6,11 @@ use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::pulse::{Pulse, Verdict};
-use super::told::{all_changed, one_changed};
+use super::check_state::{Pulse, Verdict};
+use super::notify::{all_changed, one_changed};
 use super::{Address, CheckId, Effect, Known, change_name};
 use crate::balance::config::{Real, Service};
-use crate::balance::picture::{self, Picture, Trouble};
+use crate::balance::status::{self, Picture, Trouble};
 use crate::balance::table::{Front, Method, Server, Table};
 
 /// Maximum weight supported by the kernel.
@@ -305,7 +305,7 @@ impl Pool {
         let servers = servers.map(|(real, state)| {
             let drained = self.drained.contains(&real.address);
             let trouble = state.trouble.as_ref();
-            picture::Server {
+            status::Server {
                 at: real.address,
                 weight: if state.is_up && !drained {
                     state.weight

@@ -8,12 +8,12 @@
 //!
 //! Side effects: writes its state directory; those of its background tasks.
 
-mod eyes;
-mod hand;
-mod news;
-mod pipe;
-mod share;
-mod tell;
+mod address_monitor;
+mod attributes;
+mod connection_sync;
+mod fifo;
+mod status;
+mod worker;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,19 +25,19 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 
-use hand::{Call, Hand};
-use news::{Answer, News};
-use share::{Sharing, Wish};
-use tell::Attributes;
+use attributes::Attributes;
+use connection_sync::{Sharing, Wish};
+use status::{Answer, News};
+use worker::{Call, Hand};
 
 use super::check;
 use super::config::Probe;
+use super::dataplane::{Plane, SyncDaemon, Wanted};
 use super::machine::{CheckId, Effect, Event, Known, Machine};
 use super::param::{self, Param};
-use super::picture::Picture;
-use super::place::{Place, Record};
-use super::plane::{Plane, SyncDaemon, Wanted};
-use super::words::{Action, Reply, Request};
+use super::protocol::{Action, Reply, Request};
+use super::state_dir::{Place, Record};
+use super::status::Picture;
 use crate::clock::Mono;
 use crate::ocf::{Env, Refusal};
 use crate::terms::OcfExit;
@@ -89,7 +89,7 @@ async fn run(place: Place) -> io::Result<()> {
     let (sender, mut inbox) = mpsc::channel(INBOX);
     let (attributes, wants) = watch::channel(Attributes::new());
     let busy = Arc::new(());
-    tokio::spawn(tell::run(wants, Arc::clone(&busy)));
+    tokio::spawn(attributes::run(wants, Arc::clone(&busy)));
     let mut server = Server {
         machine: Machine::default(),
         planes: BTreeMap::new(),
@@ -362,10 +362,11 @@ impl Server {
         let sync = param.sync.clone().filter(|_| plane.shares());
         if (param.service.needs_addresses() || sync.is_some()) && self.eyes.is_none() {
             // Read the addresses first: the table may have to wait for the virtual address.
-            if let Some(addresses) = eyes::look().await {
+            if let Some(addresses) = address_monitor::look().await {
                 self.step(Event::Addresses(addresses));
             }
-            self.eyes = Some(tokio::spawn(eyes::watch(self.sender.clone())).abort_handle());
+            self.eyes =
+                Some(tokio::spawn(address_monitor::watch(self.sender.clone())).abort_handle());
         }
         let service = self
             .services

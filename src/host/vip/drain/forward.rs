@@ -10,8 +10,8 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::ask::Line;
-use super::open::{self, Open};
+use super::connections::{self, Open};
+use super::discovery::Line;
 use super::{family, name};
 use crate::clock::Mono;
 use crate::net::garp::{Mac, mac_text};
@@ -47,7 +47,7 @@ pub(crate) async fn arrive(
         &link.name,
         mine,
         &keepers,
-        &open::of(ip)?,
+        &connections::of(ip)?,
         param.drain_s,
     );
     Nft::find()?.apply(text).await?;

@@ -9,9 +9,9 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::ask::Line;
+use super::discovery::Line;
 use super::forward::forget;
-use super::{family, name, open};
+use super::{connections, family, name};
 use crate::clock::Mono;
 use crate::net::link::Kernel;
 use crate::net::nft::Nft;
@@ -49,7 +49,7 @@ pub(crate) async fn leave(
         return Ok(false);
     };
     let link = seen.link(here.link);
-    if !link.is_ethernet() || open::of(ip)?.is_empty() {
+    if !link.is_ethernet() || connections::of(ip)?.is_empty() {
         return Ok(false);
     }
     let is_own = |other: IpAddr| match other {
@@ -189,7 +189,7 @@ pub(crate) async fn keep(env: &Env, param: &Param, ip: IpAddr) -> io::Result<()>
         }
         if Mono::now() >= look {
             look = Mono::now().plus(LOOK_MS);
-            if open::of(ip)?.is_empty() {
+            if connections::of(ip)?.is_empty() {
                 break;
             }
         }

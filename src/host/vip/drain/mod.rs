@@ -16,10 +16,10 @@
 //!
 //! Side effects: netlink, packet sockets, `nft`, state files of its helper processes.
 
-mod ask;
+mod connections;
+mod discovery;
 mod forward;
 mod keeper;
-mod open;
 
 use std::net::IpAddr;
 

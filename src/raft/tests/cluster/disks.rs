@@ -3,11 +3,11 @@
 use super::*;
 use crate::files::seal;
 use crate::raft::Level;
+use crate::raft::codec::{Form, head};
 use crate::raft::network::{Message, Reply, decode, encode};
-use crate::raft::numbered::{Form, head};
 use crate::raft::store::Write;
 use crate::raft::tests::open;
-use crate::raft::types::{Entry, Request};
+use crate::raft::type_config::{Entry, Request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn isolated_leader_stops_when_its_disk_fails() {
@@ -41,7 +41,7 @@ async fn rejected_snapshot_changes_nothing() {
     let metrics = node.inner.core().metrics().borrow().clone();
     let mut last = metrics.last_applied.expect("something is applied");
     last.index += 1000;
-    let about = crate::raft::types::SnapshotMeta {
+    let about = crate::raft::type_config::SnapshotMeta {
         last_log_id: Some(last),
         last_membership: metrics.membership_config.as_ref().clone(),
         snapshot_id: "from another release".into(),

@@ -3,8 +3,8 @@
 
 use super::*;
 use crate::raft::MemberRole;
-use crate::raft::survivor::Want;
 use crate::raft::two_node::Phase;
+use crate::raft::two_node_driver::Want;
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);

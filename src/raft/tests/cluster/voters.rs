@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::raft::network::{Message, decode};
-use crate::raft::types::Entry;
+use crate::raft::type_config::Entry;
 
 /// Returns whether the message replicates a membership with this many voter sets.
 fn has_membership(message: &[u8], sets: usize) -> bool {

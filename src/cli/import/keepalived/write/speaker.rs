@@ -11,7 +11,7 @@ use crate::cli::import::note::{Broken, Place};
 
 use super::check::attribute;
 use super::params::{Params, by_host, pairs};
-use super::{Target, alert, id, place, vip};
+use super::{Target, alert, id, placement, vip};
 
 /// Suffix of speaker resource names.
 const SPEAKER: &str = "-vrrp";
@@ -38,7 +38,7 @@ pub(super) fn resources(
     }
     let all: Vec<String> = speakers.iter().map(|(_, own)| own.clone()).collect();
     // The speaker handles preemption by other routers; among cluster nodes, the scores decide.
-    let stickiness = place::stickiness(target, draft);
+    let stickiness = placement::stickiness(target, draft);
     for (router, own) in &speakers {
         for (host, it) in &router.sides {
             left_out(host, it, draft);

@@ -9,7 +9,7 @@ use crate::cli::import::keepalived::model::{Address, Host, Instance, Path};
 use crate::cli::import::note::{Broken, Place};
 
 use super::params::{Params, by_host};
-use super::{Target, id, operations, place};
+use super::{Target, id, operations, placement};
 
 /// Generates the resources of a target. Returns the top-level resource name and the primitives'
 /// names.
@@ -62,7 +62,7 @@ pub(super) fn resources(
     }
     let meta = format!(
         "meta resource-stickiness={}",
-        place::stickiness(target, draft)
+        placement::stickiness(target, draft)
     );
     if let [(at, _, body)] = parts.as_slice() {
         draft.statement(at, &format!("primitive {name} {body} {meta}"))?;

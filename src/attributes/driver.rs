@@ -1,0 +1,117 @@
+//! Attribute manager driver: one loop that feeds events and time to the state machine and forwards
+//! effects to the daemon.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+
+use crate::cib::status::attribute;
+use crate::clock::{self, Mono};
+use crate::counts;
+use crate::terms::{FEATURE_SET, NodeId, NodeName};
+
+use super::machine::{Machine, Now};
+use super::types::{Answer, Effect, Event, Request, Ticket};
+
+/// Event queue capacity. Senders wait when it is full.
+const QUEUE: usize = 1024;
+
+enum Input {
+    Event(Event),
+    Ask(Request, oneshot::Sender<Answer>),
+}
+
+/// Handle to the attribute manager, which exits when all handles are dropped.
+#[derive(Clone)]
+pub struct Handle {
+    inputs: mpsc::Sender<Input>,
+}
+
+impl Handle {
+    /// Returns the number of queued events.
+    pub fn waiting(&self) -> usize {
+        self.inputs.max_capacity() - self.inputs.capacity()
+    }
+
+    /// Sends an event, waiting while the queue is full.
+    pub async fn send(&self, event: Event) {
+        if self.inputs.capacity() == 0 {
+            counts::QUEUE_FULL.add(["attributes"]);
+        }
+        // A closed channel means that the daemon is shutting down.
+        let _ = self.inputs.send(Input::Event(event)).await;
+    }
+
+    /// Submits a client request. Returns `None` if the daemon is shutting down.
+    pub async fn ask(&self, request: Request) -> Option<Answer> {
+        let (answer, answered) = oneshot::channel();
+        self.inputs.send(Input::Ask(request, answer)).await.ok()?;
+        answered.await.ok()
+    }
+}
+
+/// Starts the attribute manager and returns its effect channel. The channel is unbounded so that
+/// the loop and the daemon cannot deadlock; it holds at most one message per node and one write per
+/// attribute.
+pub fn start(me: NodeId, name: NodeName) -> (Handle, mpsc::UnboundedReceiver<Effect>) {
+    let (inputs, inbox) = mpsc::channel(QUEUE);
+    let (out, outbox) = mpsc::unbounded_channel();
+    let machine = Machine::new(me, name, now()).announcing(attribute::FEATURE_SET, FEATURE_SET);
+    tokio::spawn(run(machine, inbox, out));
+    (Handle { inputs }, outbox)
+}
+
+fn now() -> Now {
+    Now {
+        mono: Mono::now(),
+        wall_ms: u64::try_from(clock::wall_ms()).unwrap_or(0),
+    }
+}
+
+async fn run(
+    mut machine: Machine,
+    mut inbox: mpsc::Receiver<Input>,
+    out: mpsc::UnboundedSender<Effect>,
+) {
+    let mut tools: BTreeMap<Ticket, oneshot::Sender<Answer>> = BTreeMap::new();
+    let mut last: Ticket = 0;
+    loop {
+        let wake = machine.next_wake().map(|at| at.wait_from(Mono::now()));
+        let input = tokio::select! {
+            input = inbox.recv() => match input {
+                Some(input) => input,
+                None => return,
+            },
+            () = sleep(wake) => Input::Event(Event::Tick),
+        };
+        let event = match input {
+            Input::Event(event) => event,
+            Input::Ask(request, answer) => {
+                last += 1;
+                tools.insert(last, answer);
+                Event::Asked(last, request)
+            }
+        };
+        let mut effects = Vec::new();
+        machine.step(now(), event, &mut effects);
+        for effect in effects {
+            if let Effect::Answer(ticket, answer) = effect {
+                if let Some(tool) = tools.remove(&ticket) {
+                    // The client may have disconnected.
+                    let _ = tool.send(answer);
+                }
+            } else {
+                // A closed channel means that the daemon is shutting down.
+                let _ = out.send(effect);
+            }
+        }
+    }
+}
+
+async fn sleep(wait: Option<Duration>) {
+    match wait {
+        Some(wait) => tokio::time::sleep(wait).await,
+        None => std::future::pending().await,
+    }
+}

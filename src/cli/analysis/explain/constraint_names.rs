@@ -1,0 +1,114 @@
+//! Maps causes back to constraints as configured. Resource set ids never appear in crm syntax, and
+//! a rule's expressions are more informative than its id.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use crate::{
+    language::Document,
+    policy::causes::{Cause, Causes},
+    xml::Element,
+};
+
+/// Replaces resource set ids in causes with the id of the enclosing constraint.
+pub(super) fn name(causes: &mut Causes, root: &Element) {
+    let constraints = root.descend(&["configuration", "constraints"]);
+    let constraints = constraints.into_iter().flat_map(Element::children);
+    let sets: BTreeMap<&str, &str> = constraints
+        .filter_map(|constraint| Some((constraint.id()?, constraint)))
+        .flat_map(|(id, constraint)| {
+            let sets = constraint.children_named("resource_set");
+            sets.filter_map(move |set| Some((set.id()?, id)))
+        })
+        .collect();
+    let mut rules = Rules {
+        configuration: root.child("configuration"),
+        document: None,
+        known: BTreeMap::new(),
+    };
+    let rename = |id: &mut Arc<str>| {
+        // The id of a `require-all=false` ordering has a prefix.
+        let bare = id.rsplit(':').next().unwrap_or(id);
+        let name = sets.get(bare).copied().unwrap_or(bare);
+        if name != &**id {
+            *id = name.into();
+        }
+    };
+    let scores = causes.scores.iter_mut().map(|it| &mut it.cause);
+    let actions = causes.actions.iter_mut().flat_map(|it| &mut it.causes);
+    for cause in scores.chain(actions.map(|(_, cause)| cause)) {
+        match cause {
+            Cause::Colocation { constraint, .. }
+            | Cause::PromotedWith { constraint, .. }
+            | Cause::Partner { constraint, .. }
+            | Cause::Ordering { constraint } => rename(constraint),
+            Cause::Location {
+                constraint,
+                rule: Some(rule),
+            } => {
+                if let Some(text) = rules.text(constraint, rule) {
+                    *rule = text;
+                }
+            }
+            _ => {}
+        }
+    }
+    let consequences = causes.consequences.iter_mut();
+    consequences.for_each(|it| it.constraint.iter_mut().for_each(rename));
+}
+
+/// Renders location rules in crm syntax. The document is built only when a cause needs it.
+struct Rules<'a> {
+    configuration: Option<&'a Element>,
+    document: Option<Document>,
+    known: BTreeMap<Arc<str>, Option<Arc<str>>>,
+}
+
+impl Rules<'_> {
+    /// Returns the expressions of a rule.
+    fn text(&mut self, constraint: &str, rule: &Arc<str>) -> Option<Arc<str>> {
+        if let Some(known) = self.known.get(rule) {
+            return known.clone();
+        }
+        let configuration = self.configuration?;
+        let document = self
+            .document
+            .get_or_insert_with(|| Document::new(configuration.clone()));
+        let text = configuration
+            .child("constraints")
+            .and_then(|all| all.child_by_id("rsc_location", constraint))
+            .and_then(|location| {
+                let mut rules = location.children_named("rule");
+                let at = rules.position(|it| it.id() == Some(&**rule))?;
+                expressions(&document.text(constraint)?, at)
+            });
+        let text: Option<Arc<str>> = text.map(Into::into);
+        self.known.insert(rule.clone(), text.clone());
+        text
+    }
+}
+
+/// Extracts a rule's expressions from a statement, without its role and score.
+fn expressions(statement: &str, at: usize) -> Option<String> {
+    let words: Vec<&str> = statement.split_whitespace().collect();
+    let mut clauses = words.split(|word| *word == "rule").skip(1);
+    let clause = clauses.nth(at)?;
+    let told = clause
+        .iter()
+        .skip_while(|word| word.starts_with('$') || word.ends_with(':'));
+    let told: Vec<&str> = told.copied().filter(|word| *word != "\\").collect();
+    (!told.is_empty()).then(|| told.join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn describes_rule_by_its_expressions() {
+        let statement = "location l web \\\n    rule $role=Promoted 10: a eq 1 and b eq 2 \\\n    rule #uname eq h1";
+        let said = |at| expressions(statement, at);
+        assert_eq!(said(0).as_deref(), Some("a eq 1 and b eq 2"));
+        assert_eq!(said(1).as_deref(), Some("#uname eq h1"));
+        assert_eq!(said(2), None);
+    }
+}

@@ -1,0 +1,456 @@
+//! Explains from scores and colocations why a resource cannot run anywhere, leaves a node or is
+//! placed on one.
+
+use super::{
+    cause_text,
+    node_scores::{self, OfNode},
+    planned_outcome::{self, Care, Does},
+    resource::final_scores,
+    root_cause::Search,
+};
+use crate::{
+    policy::{
+        NodeIdx, Outcome, RscIdx,
+        causes::{Cause, Contribution, NO_PLACE},
+    },
+    terms::{Role, Score},
+};
+
+/// Text used when all nodes have the same score.
+const NONE_PREFERRED: &str = "scores are equal";
+/// Maximum number of colocated resources to search.
+const REACH: usize = 60;
+
+impl Search<'_> {
+    /// Explains why no node can run the resource.
+    pub(super) fn no_place(&mut self, rsc: RscIdx) -> Option<String> {
+        let outcome = self.outcome;
+        // A ban that applies to all nodes is the cause.
+        let mut known = outcome.causes.scores.iter();
+        if let Some(ban) = known.find(|it| {
+            it.rsc == rsc
+                && it.node.is_none()
+                && it.score.is_minus_infinite()
+                && !is_colocation(&it.cause)
+                && it.cause != Cause::Implied(NO_PLACE)
+        }) {
+            let partner = match &ban.cause {
+                Cause::Partner { constraint, with } => self.partner(rsc, *with, constraint),
+                _ => None,
+            };
+            return partner.or_else(|| Some(cause_text::cause(outcome, &ban.cause)));
+        }
+        // For a clone instance, explain why it leaves its node. That the other nodes already have
+        // an instance is expected.
+        let facts = &outcome.facts;
+        let mut family = node_scores::family(outcome, rsc).into_iter();
+        let one_of_many = facts.bundle_of(rsc).is_some()
+            || family.any(|member| facts.rscs[member].clone_facts().is_some());
+        let asked = self.chain.len() == 1;
+        if let Some(from) = facts.rscs[rsc]
+            .active
+            .first()
+            .filter(|_| one_of_many && asked)
+            && let Some(why) = self.gone(rsc, Some(*from), None)
+        {
+            return Some(why);
+        }
+        let open: Vec<NodeIdx> = self.open_nodes();
+        let bans = |node: NodeIdx| node_scores::bans(outcome, rsc, node);
+        // A dependency that runs nowhere is a cause common to all nodes.
+        let mut with: Vec<(RscIdx, &str)> = Vec::new();
+        for ban in open.iter().flat_map(|node| bans(*node)) {
+            if let Cause::Colocation {
+                constraint,
+                with: other,
+                apart: false,
+            } = &ban.cause
+                && !with.iter().any(|(known, _)| known == other)
+            {
+                with.push((*other, constraint));
+            }
+        }
+        for (other, constraint) in &with {
+            if self.is_away(*other)
+                && let Some(why) = self.on(*other, Some(constraint), |it| it.absent_whole(*other))
+            {
+                return Some(why);
+            }
+        }
+        for (other, constraint) in &with {
+            let why = self.on(*other, Some(constraint), |it| it.not_promoted(*other));
+            if why.is_some() {
+                return why;
+            }
+        }
+        // The dependency is placed, so explain why this resource cannot run on that node.
+        for (other, constraint) in &with {
+            let leaves = outcome.facts.leaves(*other);
+            let at = leaves
+                .iter()
+                .find_map(|leaf| cause_text::placed(outcome, *leaf));
+            let Some(at) = at else { continue };
+            let own = bans(at).into_iter().find(|it| !is_colocation(&it.cause));
+            if let Some(own) = own {
+                let node = cause_text::name(outcome, at);
+                let mut other = cause_text::id(outcome, *other).to_owned();
+                if !constraint.starts_with('#') {
+                    other.push_str(&format!(" ({constraint})"));
+                }
+                return Some(format!(
+                    "{}; {} must run on {node} with {other}",
+                    cause_text::contribution(outcome, own, rsc),
+                    cause_text::id(outcome, rsc),
+                ));
+            }
+        }
+        let scores = final_scores(outcome, rsc);
+        let all: Vec<OfNode> = outcome
+            .facts
+            .node_order
+            .iter()
+            .filter(|node| matters(outcome, **node))
+            .map(|node| node_scores::of_node(outcome, rsc, *node, scores.get(node).copied()))
+            .map(|mut node| {
+                // The fix is shown once, and only after a dry run.
+                match &mut node.obstacle {
+                    Some((_, cure)) => *cure = None,
+                    None if node.score.is_none() => {
+                        let why = "no constraint allows it there (symmetric-cluster=false)";
+                        node.obstacle = Some((why.to_owned(), None));
+                    }
+                    None => {}
+                }
+                node
+            })
+            .collect();
+        // Omit nodes that already run an instance of the clone.
+        let mut missing: Vec<OfNode> = all;
+        if one_of_many && missing.iter().any(|node| !node.has_one) {
+            missing.retain(|node| !node.has_one);
+        }
+        let told = node_scores::obstacles(&missing);
+        if told.is_empty()
+            && let Some(why) = self.never_begun(rsc)
+        {
+            return Some(why);
+        }
+        Some(
+            if rsc == self.asked || outcome.facts.is_above(self.asked, rsc) {
+                format!("no node may run it{told}")
+            } else {
+                format!("no node may run {}{told}", cause_text::id(outcome, rsc))
+            },
+        )
+    }
+
+    /// Explains why the partner of an interleaved instance is missing from its node.
+    fn partner(&mut self, rsc: RscIdx, with: RscIdx, constraint: &str) -> Option<String> {
+        let outcome = self.outcome;
+        let rscs = &outcome.facts.rscs;
+        let is_near = |leaf: &RscIdx| {
+            let mut active = rscs[rsc].active.iter();
+            active.any(|node| rscs[*leaf].active.contains(node))
+        };
+        let mut leaves = outcome.facts.leaves(with).into_iter();
+        let near = leaves.find(|leaf| is_near(leaf) && !planned_outcome::arrives(outcome, *leaf));
+        self.on(with, Some(constraint), |search| {
+            let why = near.and_then(|it| search.absent(it, planned_outcome::of(outcome, it)));
+            why.or_else(|| search.absent_whole(with))
+        })
+    }
+
+    /// Returns the nodes that are able to run resources.
+    fn open_nodes(&self) -> Vec<NodeIdx> {
+        let all = self.outcome.facts.node_order.iter().copied();
+        all.filter(|node| matters(self.outcome, *node))
+            .filter(|node| node_scores::hindrance(self.outcome, *node).is_none())
+            .collect()
+    }
+
+    /// Explains why the resource leaves a node.
+    pub(super) fn gone(
+        &mut self,
+        rsc: RscIdx,
+        from: Option<NodeIdx>,
+        to: Option<NodeIdx>,
+    ) -> Option<String> {
+        if let Some(from) = from {
+            let fact = &self.outcome.facts.nodes[from];
+            if fact.unclean && !fact.online {
+                // The sentence about the target node already mentions the pending fencing.
+                let told = to.is_some() && self.chain.len() == 1;
+                return (!told).then(|| format!("{} is lost", fact.name));
+            }
+            if let Some(host) = self.outcome.facts.host_container(from)
+                && planned_outcome::of(self.outcome, host).does != Does::Nothing
+                && let Some(why) = self.on(host, None, |search| search.changed(host))
+            {
+                return Some(why);
+            }
+            if let Some(why) = node_scores::why_fenced(self.outcome, from) {
+                return Some(format!("{} must be fenced: {why}", fact.name));
+            }
+            if let Some(found) = node_scores::hindrance(self.outcome, from) {
+                return Some(match found.why.strip_prefix("it ") {
+                    Some(why) => format!("{} {why}", fact.name),
+                    None => format!("{} must be fenced", fact.name),
+                });
+            }
+            if let Some(why) = self.banned(rsc, from) {
+                return Some(why);
+            }
+        }
+        let mut handled = self.outcome.facts.handled.iter().rev();
+        if let Some((.., how)) = handled.find(|(whose, ..)| *whose == rsc) {
+            return Some(cause_text::cause(self.outcome, how));
+        }
+        // A finite negative score keeps it off the node while other nodes score higher.
+        let contributions = from.map(|from| node_scores::contributions(self.outcome, rsc, from));
+        let mut against = contributions.unwrap_or_default();
+        against.retain(|it| it.score < Score::ZERO);
+        let worst = against.into_iter().min_by_key(|it| it.score);
+        self.preferred(rsc, to?).or_else(|| {
+            let worst = worst?;
+            let cause = cause_text::contribution(self.outcome, worst, rsc);
+            Some(cause_text::gives(&cause, worst.score))
+        })
+    }
+
+    /// Explains why the resource is banned from a node.
+    fn banned(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+        let outcome = self.outcome;
+        let found = node_scores::bans(outcome, rsc, node);
+        if let Some(own) = found.iter().find(|it| !is_colocation(&it.cause)) {
+            return Some(cause_text::contribution(outcome, own, rsc));
+        }
+        for ban in &found {
+            let Cause::Colocation {
+                constraint,
+                with,
+                apart: true,
+            } = &ban.cause
+            else {
+                continue;
+            };
+            let leaves = outcome.facts.leaves(*with);
+            let mut there = leaves.iter();
+            if there.any(|leaf| cause_text::placed(outcome, *leaf) == Some(node)) {
+                let with = cause_text::known(outcome, *with);
+                return Some(format!("colocation {constraint}: {with} is placed there"));
+            }
+        }
+        if found.is_empty() {
+            return None;
+        }
+        if let Some(why) = self.banned_together(rsc, node) {
+            return Some(why);
+        }
+        for ban in found {
+            let Cause::Colocation {
+                constraint,
+                with,
+                apart: false,
+            } = &ban.cause
+            else {
+                continue;
+            };
+            let leaves = outcome.facts.leaves(*with);
+            let is_promoted =
+                |leaf: &&RscIdx| outcome.plan.now.rscs[**leaf].next_role == Role::Promoted;
+            if let Some(promoted) = leaves.iter().find(is_promoted)
+                && let Some(other) = cause_text::placed(outcome, *promoted).filter(|it| *it != node)
+            {
+                // Explain why the promoted instance is demoted.
+                let mut here = leaves.iter();
+                let here = here.find(|leaf| cause_text::placed(outcome, **leaf) == Some(node));
+                let demoted = here.filter(|it| outcome.facts.rscs[**it].role == Role::Promoted);
+                let why = demoted
+                    .and_then(|it| self.on(*with, Some(constraint), |search| search.role(*it)));
+                return Some(why.unwrap_or_else(|| {
+                    let (with, other) = (
+                        cause_text::known(outcome, *with),
+                        cause_text::name(outcome, other),
+                    );
+                    format!("colocation {constraint}: {with} will be promoted on {other}")
+                }));
+            }
+            let was_here = |leaf: &&RscIdx| outcome.facts.rscs[**leaf].active.contains(&node);
+            let why = self.on(*with, Some(constraint), |search| {
+                leaves.iter().filter(was_here).find_map(|leaf| {
+                    let fate = planned_outcome::of(outcome, *leaf);
+                    let stays =
+                        planned_outcome::arrives(outcome, *leaf) && fate.care == Care::Managed;
+                    match stays {
+                        true if fate.to == Some(node) => None,
+                        true => search.fate(*leaf),
+                        false => search.absent(*leaf, fate),
+                    }
+                })
+            });
+            if why.is_some() {
+                return why;
+            }
+            let mut elsewhere = leaves
+                .iter()
+                .filter_map(|it| cause_text::placed(outcome, *it));
+            if let Some(other) = elsewhere.find(|other| *other != node) {
+                let (with, other) = (
+                    cause_text::known(outcome, *with),
+                    cause_text::name(outcome, other),
+                );
+                return Some(format!(
+                    "colocation {constraint}: {with} is placed on {other}"
+                ));
+            }
+        }
+        None
+    }
+
+    /// Finds the nearest colocated resource that is itself banned from the node. The direction in
+    /// which a ban propagates depends on placement order, so colocations are followed both ways.
+    fn banned_together(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+        let outcome = self.outcome;
+        // Each entry holds the resource, the index of its predecessor and the linking constraint.
+        let mut known: Vec<(RscIdx, usize, &str)> = vec![(rsc, 0, "")];
+        let mut at = 0;
+        while at < known.len() && known.len() < REACH {
+            let here = known[at].0;
+            let own = node_scores::bans(outcome, here, node);
+            let own = own.into_iter().find(|it| !is_colocation(&it.cause));
+            if let Some(own) = own.filter(|_| at > 0) {
+                let mut steps = Vec::new();
+                let mut back = at;
+                while back > 0 {
+                    steps.push((known[back].0, known[back].2));
+                    back = known[back].1;
+                }
+                for (to, constraint) in steps.into_iter().rev() {
+                    self.chain.push(to);
+                    self.step(to, Some(constraint));
+                }
+                return Some(cause_text::contribution(outcome, own, here));
+            }
+            for it in outcome.causes.scores.iter() {
+                let Cause::Colocation {
+                    constraint,
+                    with,
+                    apart: false,
+                } = &it.cause
+                else {
+                    continue;
+                };
+                let has_here = |rsc| rsc == here || outcome.facts.is_above(rsc, here);
+                let other = if has_here(it.rsc) {
+                    *with
+                } else if has_here(*with) {
+                    it.rsc
+                } else {
+                    continue;
+                };
+                if !it.score.is_minus_infinite() && !it.score.is_infinite() {
+                    continue;
+                }
+                for leaf in outcome.facts.leaves(other) {
+                    if !known.iter().any(|(seen, ..)| *seen == leaf) {
+                        known.push((leaf, at, constraint));
+                    }
+                }
+            }
+            at += 1;
+        }
+        None
+    }
+
+    /// Returns the strongest reason for choosing a node.
+    pub(super) fn preferred(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+        let outcome = self.outcome;
+        let found = node_scores::contributions(outcome, rsc, node);
+        let found = found.into_iter().filter(|it| it.score > Score::ZERO);
+        let found = found.filter(|it| match it.cause {
+            Cause::Colocation { with, .. } => cause_text::nowhere(outcome, with).is_empty(),
+            _ => true,
+        });
+        let best: Option<&Contribution> =
+            found.max_by_key(|it| (it.score, !is_colocation(&it.cause)));
+        let Some(best) = best else {
+            return self.nothing_preferred(rsc, node);
+        };
+        if let Cause::Colocation {
+            constraint, with, ..
+        } = &best.cause
+        {
+            let leaves = outcome.facts.leaves(*with);
+            let mut here = leaves
+                .into_iter()
+                .filter(|leaf| cause_text::placed(outcome, *leaf) == Some(node));
+            if let Some(leaf) = here.next() {
+                return Some(self.company(*with, leaf, constraint, node));
+            }
+        }
+        let cause = match best.cause {
+            Cause::Stickiness if self.subject(rsc) != "it" => {
+                format!(
+                    "{} prefers to stay (resource-stickiness)",
+                    cause_text::id(outcome, rsc)
+                )
+            }
+            _ => cause_text::contribution(outcome, best, rsc),
+        };
+        Some(cause_text::gives(&cause, best.score))
+    }
+
+    /// Explains placement by a colocation. If the other resource already runs on the node, that is
+    /// the cause; otherwise the search continues with its placement.
+    fn company(&mut self, with: RscIdx, leaf: RscIdx, constraint: &str, node: NodeIdx) -> String {
+        let outcome = self.outcome;
+        let fact = &outcome.facts.rscs[leaf];
+        let promoted = outcome.plan.now.rscs[leaf].next_role == Role::Promoted;
+        let is = match (promoted, fact.active.contains(&node)) {
+            (true, true) if fact.role == Role::Promoted => "is promoted there",
+            (true, _) => "will be promoted there",
+            (false, true) => "runs there",
+            (false, false) => {
+                let why = self.on(with, Some(constraint), |it| it.preferred(leaf, node));
+                match why {
+                    Some(why) if !why.starts_with(NONE_PREFERRED) => return why,
+                    _ => "is placed there",
+                }
+            }
+        };
+        let with = cause_text::known(outcome, with);
+        match constraint.starts_with('#') {
+            true => format!("it is implicitly colocated with {with}, which {is}"),
+            false => format!("colocation {constraint}: {with} {is}"),
+        }
+    }
+
+    /// Explains placement among equal scores. Applies only to a resource placed on a new node.
+    fn nothing_preferred(&self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+        let scores = final_scores(self.outcome, rsc);
+        let mut open = self.open_nodes();
+        open.retain(|node| scores.get(node).is_some_and(|it| !it.is_minus_infinite()));
+        let alike = open.iter().all(|it| scores.get(it) == scores.get(&node));
+        let new = !self.outcome.facts.rscs[rsc].active.contains(&node);
+        if !new || !alike || open.len() < 2 {
+            return None;
+        }
+        // A healthy resource moves only because it has no stickiness.
+        Some(match self.outcome.facts.rscs[rsc].active.is_empty() {
+            true => format!("{NONE_PREFERRED}, so the node with the fewest resources was chosen"),
+            false => format!(
+                "{NONE_PREFERRED}, so the node with the fewest resources was chosen; it has no \
+                 preference for its current node (resource-stickiness=0)"
+            ),
+        })
+    }
+}
+
+/// Excludes guest nodes, which run only the resources meant for them.
+fn matters(outcome: &Outcome, node: NodeIdx) -> bool {
+    !outcome.facts.is_guest(node)
+}
+
+fn is_colocation(cause: &Cause) -> bool {
+    matches!(cause, Cause::Colocation { .. })
+}

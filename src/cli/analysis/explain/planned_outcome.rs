@@ -1,0 +1,308 @@
+//! Planned outcome of a primitive, derived from its actions. Placement alone does not show whether
+//! the resource can reach its node.
+
+use super::cause_text;
+use crate::{
+    policy::{NodeIdx, Outcome, RscIdx, emit::SummaryLine},
+    terms::Role,
+};
+
+/// Planned action for a primitive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Does {
+    /// No change.
+    Nothing,
+    Start,
+    Stop,
+    Move,
+    /// Live migration.
+    Migrate,
+    /// Stop and start after a failure.
+    Recover,
+    Restart,
+    Reload,
+    Promote,
+    Demote,
+    /// Demote, then promote again.
+    Repromote,
+}
+
+impl Does {
+    /// Returns the name used in JSON output.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Does::Nothing => "nothing",
+            Does::Start => "start",
+            Does::Stop => "stop",
+            Does::Move => "move",
+            Does::Migrate => "migrate",
+            Does::Recover => "recover",
+            Does::Restart => "restart",
+            Does::Reload => "reload",
+            Does::Promote => "promote",
+            Does::Demote => "demote",
+            Does::Repromote => "re-promote",
+        }
+    }
+}
+
+/// Planned outcome of a primitive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Fate {
+    pub(super) does: Does,
+    /// Whether the action is required but cannot run.
+    pub(super) blocked: bool,
+    pub(super) from: Option<NodeIdx>,
+    pub(super) to: Option<NodeIdx>,
+    /// Whether the cluster manages the resource.
+    pub(super) care: Care,
+}
+
+/// Management state of a resource.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Care {
+    Managed,
+    /// Unmanaged or in maintenance.
+    LeftAlone,
+    /// Blocked by a failure that the cluster may not recover.
+    Blocked,
+}
+
+/// Returns the planned outcome of a primitive.
+pub(super) fn of(outcome: &Outcome, rsc: RscIdx) -> Fate {
+    let now = &outcome.plan.now.rscs[rsc];
+    let care = match (now.blocked, now.managed) {
+        (true, _) => Care::Blocked,
+        (false, false) => Care::LeftAlone,
+        (false, true) => Care::Managed,
+    };
+    let line = outcome.summary.iter().find_map(|line| match line {
+        SummaryLine::Rsc {
+            rsc: of,
+            word,
+            from,
+            to,
+            blocked,
+            ..
+        } if *of == rsc => Some((*word, *blocked, *from, *to)),
+        _ => None,
+    });
+    let active = outcome.facts.rscs[rsc].active.first().copied();
+    let Some((word, blocked, from, to)) = line else {
+        return Fate {
+            does: Does::Nothing,
+            blocked: false,
+            from: active,
+            to: active,
+            care,
+        };
+    };
+    let does = match word {
+        "Start" => Does::Start,
+        "Stop" => Does::Stop,
+        "Move" => Does::Move,
+        "Migrate" => Does::Migrate,
+        "Recover" => Does::Recover,
+        "Reload" => Does::Reload,
+        "Promote" => Does::Promote,
+        "Demote" => Does::Demote,
+        "Re-promote" => Does::Repromote,
+        _ => Does::Restart,
+    };
+    // The summary has no target node for a restart in place.
+    let to = match does {
+        Does::Recover | Does::Restart => to.or_else(|| cause_text::placed(outcome, rsc)),
+        _ => to,
+    };
+    Fate {
+        does,
+        blocked,
+        from,
+        to,
+        care,
+    }
+}
+
+impl Fate {
+    /// Ranks the outcome by how much attention it needs; higher is worse.
+    pub(super) fn severity(&self, active: bool) -> u8 {
+        match (self.care, self.does) {
+            (Care::Blocked, _) => 7,
+            (Care::Managed, _) if self.blocked => 6,
+            (Care::Managed, Does::Stop) => 5,
+            (_, Does::Nothing) if !active => 4,
+            (Care::LeftAlone, _) => 3,
+            (_, Does::Recover) => 3,
+            (_, Does::Nothing) => 0,
+            (_, Does::Start) => 1,
+            _ => 2,
+        }
+    }
+
+    /// Whether the resource will not run, or its start or promotion is blocked.
+    pub(super) fn is_missing(&self, active: bool) -> bool {
+        self.does == Does::Stop
+            || (self.does == Does::Nothing && !active)
+            || (self.blocked && matches!(self.does, Does::Start | Does::Promote))
+    }
+}
+
+/// Whether the resource will reach its planned node, or stay there.
+pub(super) fn arrives(outcome: &Outcome, rsc: RscIdx) -> bool {
+    let fate = of(outcome, rsc);
+    !fate.blocked && !fate.is_missing(!outcome.facts.rscs[rsc].active.is_empty())
+}
+
+/// Describes the current state and planned outcome of primitives that share an outcome.
+pub(super) fn told(outcome: &Outcome, subject: &str, members: &[RscIdx], many: bool) -> String {
+    let facts = &outcome.facts;
+    let fate = of(outcome, members[0]);
+    let verb = |one: &'static str, more: &'static str| if many { more } else { one };
+    let here = places(outcome, members);
+    let names: Vec<&str> = here.iter().map(String::as_str).collect();
+    let own = &facts.rscs[members[0]].active;
+    let mut out = match (names.as_slice(), members) {
+        ([], _) => format!("{subject} {} not run", verb("does", "do")),
+        (_, [_]) if own.len() > 1 => format!(
+            "{subject} is active on {} nodes: {}",
+            own.len(),
+            cause_text::listed(&names)
+        ),
+        _ => format!(
+            "{subject} {} on {}",
+            verb("runs", "run"),
+            cause_text::listed(&names)
+        ),
+    };
+    let (them, are) = (verb("it", "them"), verb("is", "are"));
+    match fate.care {
+        Care::Managed => {}
+        Care::LeftAlone => return out + &format!(", and the cluster takes no action on {them}"),
+        Care::Blocked => {
+            return out + &format!(", and the cluster is blocked from acting on {them}");
+        }
+    }
+    let mut targets: Vec<String> = Vec::new();
+    for member in members {
+        if let Some(to) = of(outcome, *member).to.map(|to| host(outcome, to))
+            && !targets.contains(&to)
+        {
+            targets.push(to);
+        }
+    }
+    let targets: Vec<&str> = targets.iter().map(String::as_str).collect();
+    let to = cause_text::listed(&targets);
+    let lost = lost_node(outcome, members[0]);
+    let role = if outcome.plan.now.rscs[members[0]].next_role == Role::Promoted {
+        " and promoted"
+    } else {
+        ""
+    };
+    let next = match (fate.does, fate.blocked) {
+        (Does::Nothing, _) if names.is_empty() => String::new(),
+        (Does::Nothing, _) => format!(", and {} there", verb("stays", "stay")),
+        (Does::Start, true) => format!(", and can't be started on {to}"),
+        (Does::Promote, true) if names.is_empty() => format!(", and can't be started on {to}"),
+        (Does::Start, false) => format!(", and will be started on {to}"),
+        (Does::Promote, false) if names.is_empty() => {
+            format!(", and will be started and promoted on {to}")
+        }
+        (Does::Move | Does::Recover, false) if lost.is_some() && fate.from != fate.to => format!(
+            " (last known state), and will be started on {to} as soon as {} is proven to be off",
+            lost.unwrap_or_default()
+        ),
+        (Does::Move, false) if own.len() > 1 => {
+            format!(", and will be stopped on all of them and started only on {to}")
+        }
+        (Does::Move, false) => format!(", and will be moved to {to}"),
+        (Does::Migrate, _) => format!(", and will be live-migrated to {to}"),
+        (Does::Stop, false) if lost.is_some() => format!(
+            " (last known state), and will be stopped by fencing {}",
+            lost.unwrap_or_default()
+        ),
+        (Does::Stop, false) => ", and will be stopped".to_owned(),
+        (Does::Recover | Does::Restart, false) if own.len() > 1 => {
+            format!(", and will be stopped on all of them and started only on {to}")
+        }
+        (Does::Recover, false) if fate.from == fate.to => {
+            ", but failed, and will be restarted there".to_owned()
+        }
+        (Does::Recover, false) => format!(", but failed, and will be started on {to} instead"),
+        (Does::Restart, false) => format!(", and will be restarted{role} there"),
+        (Does::Reload, _) => ", and will reload changed parameters without a restart".to_owned(),
+        (Does::Promote, false) => format!(", and will be promoted{}", at(to.as_str(), &names)),
+        (Does::Demote, false) => ", and will be demoted".to_owned(),
+        (Does::Repromote, false) => ", and will be demoted and promoted again".to_owned(),
+        (does, true) => {
+            let what = match does {
+                Does::Stop => "stopped".to_owned(),
+                Does::Move | Does::Recover if fate.from != fate.to => format!("moved to {to}"),
+                Does::Promote => "promoted".to_owned(),
+                Does::Demote => "demoted".to_owned(),
+                _ => "restarted".to_owned(),
+            };
+            format!(", and {are} due to be {what}, but that is blocked")
+        }
+    };
+    out.push_str(&next);
+    out
+}
+
+/// Names the node of a promotion, unless it is the only node already named.
+fn at(to: &str, here: &[&str]) -> String {
+    match here {
+        [one] if one.starts_with(to) => String::new(),
+        _ => format!(" on {to}"),
+    }
+}
+
+/// Returns a node's display name. For a guest node it includes the host.
+pub(super) fn host(outcome: &Outcome, node: NodeIdx) -> String {
+    let facts = &outcome.facts;
+    let name = cause_text::name(outcome, node);
+    let container = facts.host_container(node).filter(|_| facts.is_guest(node));
+    let on = container.and_then(|container| {
+        let placed = cause_text::placed(outcome, container);
+        placed.or(facts.rscs[container].active.first().copied())
+    });
+    match on {
+        Some(on) => format!("{name} on {}", cause_text::name(outcome, on)),
+        None => name.to_owned(),
+    }
+}
+
+/// Lists the nodes on which the members are active, without duplicates, marking promoted ones.
+fn places(outcome: &Outcome, members: &[RscIdx]) -> Vec<String> {
+    let mut found: Vec<(NodeIdx, Role)> = Vec::new();
+    for member in members {
+        let it = &outcome.facts.rscs[*member];
+        for node in &it.active {
+            match found.iter_mut().find(|(known, _)| known == node) {
+                Some((_, role)) => *role = it.role.max(*role),
+                None => found.push((*node, it.role)),
+            }
+        }
+    }
+    let told = found.iter().map(|(node, role)| {
+        // With several members, unmarked ones are implicitly unpromoted.
+        let said = *role == Role::Promoted || members.len() == 1;
+        let role = if said {
+            cause_text::role(*role)
+        } else {
+            String::new()
+        };
+        host(outcome, *node) + &role
+    });
+    told.collect()
+}
+
+/// Returns the resource's node if the resource is active only on lost nodes that are not yet
+/// fenced.
+fn lost_node(outcome: &Outcome, rsc: RscIdx) -> Option<&str> {
+    let facts = &outcome.facts;
+    let active = &facts.rscs[rsc].active;
+    let lost = |node: &&NodeIdx| facts.nodes[**node].unclean && !facts.nodes[**node].online;
+    let first = active.iter().find(lost)?;
+    let all = active.iter().all(|node| lost(&node));
+    (all && facts.options.fencing_enabled).then(|| cause_text::name(outcome, *first))
+}

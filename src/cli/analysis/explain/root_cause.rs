@@ -1,0 +1,546 @@
+//! Root cause search. A resource is often blocked or moved by another one, so the search follows
+//! colocations, orderings and groups until it reaches a failure, an option, a node state or an
+//! operator's setting.
+
+use std::collections::BTreeSet;
+
+use super::{
+    cause_text, node_scores,
+    planned_outcome::{self, Care, Does, Fate},
+    resource::required,
+};
+use crate::{
+    graph::{ActionId, Task},
+    policy::{
+        Outcome, RscIdx,
+        actions::plan::ActIdx,
+        causes::{ActionCause, Cause, Contribution, Effect, ScoreLine},
+    },
+    terms::{Role, Score, Verb, text},
+};
+
+/// Marks a cause that resolves by waiting.
+pub(super) const AGENT_SAYS: &str = "and its agent then reports whether it can be promoted";
+/// Maximum length of a dependency chain.
+const STEPS: usize = 12;
+
+/// A root cause and the path to it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Root {
+    /// Description of the cause.
+    pub(super) why: String,
+    /// Each resource on the path with the constraint that leads to it, nearest first.
+    pub(super) way: Vec<String>,
+    /// The resources on the path, starting with the resource itself. Used to search for fixes.
+    pub(super) chain: Vec<RscIdx>,
+}
+
+/// Finds the root cause of a primitive's planned outcome. `asked` is the queried resource: the
+/// primitive or an ancestor.
+pub(super) fn of(outcome: &Outcome, asked: RscIdx, rsc: RscIdx) -> Option<Root> {
+    let mut search = Search {
+        outcome,
+        asked,
+        way: Vec::new(),
+        chain: vec![rsc],
+        seen: BTreeSet::new(),
+    };
+    let why = search.fate(rsc)?;
+    Some(Root {
+        why,
+        way: search.way,
+        chain: search.chain,
+    })
+}
+
+/// Returns the outermost ancestor, or the resource itself, that has `target-role=Stopped`.
+pub(super) fn told_to_stop(outcome: &Outcome, rsc: RscIdx) -> Option<RscIdx> {
+    // A member's own `target-role` overrides its group's.
+    let own = outcome.facts.rscs[rsc].target_role;
+    if outcome.facts.bundle_of(rsc).is_none() && own != Some(Role::Stopped) {
+        return None;
+    }
+    let mut family = node_scores::family(outcome, rsc);
+    family.reverse();
+    let stopped = |member: &RscIdx| outcome.facts.rscs[*member].target_role == Some(Role::Stopped);
+    family.into_iter().find(stopped)
+}
+
+pub(super) struct Search<'a> {
+    pub(super) outcome: &'a Outcome,
+    pub(super) asked: RscIdx,
+    way: Vec<String>,
+    pub(super) chain: Vec<RscIdx>,
+    seen: BTreeSet<ActionId>,
+}
+
+impl<'a> Search<'a> {
+    /// Returns "it" for the queried resource, otherwise the id.
+    pub(super) fn subject(&self, rsc: RscIdx) -> String {
+        let facts = &self.outcome.facts;
+        if rsc == self.asked {
+            return "it".to_owned();
+        }
+        facts.rscs[rsc].xml_id.to_string()
+    }
+
+    /// Continues the search at another resource, and backtracks if no cause is found.
+    pub(super) fn on(
+        &mut self,
+        to: RscIdx,
+        constraint: Option<&str>,
+        then: impl FnOnce(&mut Self) -> Option<String>,
+    ) -> Option<String> {
+        if self.chain.contains(&to) || self.chain.len() > STEPS {
+            return None;
+        }
+        let (way, chain) = (self.way.len(), self.chain.len());
+        self.chain.push(to);
+        self.step(to, constraint);
+        let found = then(self);
+        if found.is_none() {
+            self.way.truncate(way);
+            self.chain.truncate(chain);
+        }
+        found
+    }
+
+    /// Records a step of the path. Implicit constraints between group members are omitted.
+    pub(super) fn step(&mut self, to: RscIdx, constraint: Option<&str>) {
+        if let Some(name) = constraint.filter(|name| !name.starts_with('#')) {
+            let id = self.outcome.facts.rscs[to].xml_id.as_str();
+            self.way.push(format!("{id} ({name})"));
+        }
+    }
+
+    pub(super) fn fate(&mut self, rsc: RscIdx) -> Option<String> {
+        let fate = planned_outcome::of(self.outcome, rsc);
+        let active = !self.outcome.facts.rscs[rsc].active.is_empty();
+        if fate.care != Care::Managed || fate.is_missing(active) || fate.blocked {
+            return self.absent(rsc, fate);
+        }
+        match fate.does {
+            Does::Promote | Does::Demote => self.role(rsc),
+            Does::Move | Does::Migrate | Does::Recover if fate.from != fate.to => {
+                self.gone(rsc, fate.from, fate.to)
+            }
+            Does::Recover | Does::Restart | Does::Reload | Does::Repromote => self.redone(rsc),
+            _ => self.preferred(rsc, fate.to?),
+        }
+    }
+
+    /// Explains why the resource is not running, will be stopped or is blocked.
+    pub(super) fn absent(&mut self, rsc: RscIdx, fate: Fate) -> Option<String> {
+        let facts = &self.outcome.facts;
+        if facts.options.fencing_enabled && !facts.fence_device_known {
+            return Some("fencing is on, but there is no fence device".to_owned());
+        }
+        match fate.care {
+            Care::Blocked => return Some(self.blocked_by_failure(rsc)),
+            Care::LeftAlone => return Some(self.left_alone(rsc)),
+            Care::Managed => {}
+        }
+        if fate.blocked && fate.does != Does::Start {
+            let stuck = required(self.outcome, rsc);
+            let stuck = stuck.into_iter().filter(|action| !action.runnable);
+            for action in stuck.map(|action| action.action).collect::<Vec<_>>() {
+                if let Some(why) = self.blocked(action) {
+                    return Some(why);
+                }
+            }
+        }
+        if facts.options.stop_all_resources {
+            return Some("all resources are disabled (stop-all-resources=true)".into());
+        }
+        if let Some(told) = told_to_stop(self.outcome, rsc) {
+            let subject = self.subject(told);
+            return Some(format!("{subject} is disabled (target-role=Stopped)"));
+        }
+        if cause_text::placed(self.outcome, rsc).is_some()
+            && let Some(why) = self.never_begun(rsc)
+        {
+            return Some(why);
+        }
+        self.no_place(rsc)
+    }
+
+    /// Explains why the actions that would start the resource cannot run.
+    pub(super) fn never_begun(&mut self, rsc: RscIdx) -> Option<String> {
+        let mut actions = self.unrunnable(rsc).into_iter();
+        actions.find_map(|action| self.blocked(action))
+    }
+
+    /// Returns the resource's unrunnable non-recurring actions.
+    fn unrunnable(&self, rsc: RscIdx) -> Vec<ActionId> {
+        let all = self.outcome.causes.actions.iter();
+        let own = all.filter(|action| {
+            let whom = self.outcome.whom(action.action);
+            !action.runnable
+                && whom.is_some_and(|whom| whom.rsc == Some(rsc) && whom.interval_ms == 0)
+        });
+        own.map(|action| action.action).collect()
+    }
+
+    fn blocked_by_failure(&self, rsc: RscIdx) -> String {
+        let mut handled = self.outcome.facts.handled.iter();
+        if let Some((.., how)) = handled.find(|(whose, ..)| *whose == rsc) {
+            return cause_text::cause(self.outcome, how);
+        }
+        if self.outcome.facts.rscs[rsc].active.len() > 1 {
+            return "it may run on only one node, and stopping it is forbidden (multiple-active=block)"
+                .into();
+        }
+        // A resource frozen by ticket loss has no other marker.
+        let mut tickets = self.outcome.facts.tickets.iter();
+        match tickets.find(|(_, state)| !state.granted) {
+            Some((ticket, _)) => format!("ticket {ticket} is lost (loss-policy=freeze)"),
+            None => "an unrecoverable failure".to_owned(),
+        }
+    }
+
+    fn left_alone(&self, rsc: RscIdx) -> String {
+        let facts = &self.outcome.facts;
+        let on = &facts.rscs[rsc].active;
+        let node = on.iter().find(|node| facts.nodes[**node].maintenance);
+        if facts.options.maintenance_mode {
+            return "the cluster is in maintenance (maintenance-mode=true)".to_owned();
+        }
+        if let Some(node) = node {
+            let name = cause_text::name(self.outcome, *node);
+            return format!("{name} is in maintenance");
+        }
+        let mut family = node_scores::family(self.outcome, rsc);
+        family.reverse();
+        let (what, why) = if facts.rscs[rsc].flags.maintenance {
+            ("maintenance", "is in maintenance (maintenance=true)")
+        } else {
+            ("is-managed", "is not managed (is-managed=false)")
+        };
+        let mut said = family.iter().filter(|member| {
+            let meta = facts.rscs[**member].meta.get(what);
+            meta.is_some_and(|it| text::is_true(Some(it)) == (what == "maintenance"))
+        });
+        let whose = said.next().copied().unwrap_or(rsc);
+        format!("{} {why}", self.subject(whose))
+    }
+
+    /// Traces an unrunnable action to its cause.
+    fn blocked(&mut self, action: ActionId) -> Option<String> {
+        if !self.seen.insert(action) {
+            return None;
+        }
+        let outcome = self.outcome;
+        let whose = outcome.whom(action).and_then(|whom| whom.rsc);
+        let known = outcome.causes.actions.iter().find(|it| it.action == action);
+        let own = known.into_iter().flat_map(|it| &it.causes);
+        let mut own = own.filter(|(effect, _)| *effect == Effect::Blocked);
+        if let Some((_, cause)) = own.next() {
+            let follow = match cause {
+                Cause::Unmanaged => match whose {
+                    Some(rsc) if planned_outcome::of(outcome, rsc).care == Care::Blocked => {
+                        Some(self.blocked_by_failure(rsc))
+                    }
+                    Some(rsc) => Some(self.left_alone(rsc)),
+                    None => None,
+                },
+                Cause::NodeState(state) => {
+                    let node = outcome.whom(action).and_then(|whom| whom.node);
+                    let state = state.strip_prefix("it ");
+                    node.zip(state).map(|(node, state)| {
+                        let name = cause_text::name(outcome, node);
+                        let lost = outcome.facts.nodes[node].unclean && !outcome.facts.quorate;
+                        match lost {
+                            true => {
+                                format!("{name} is lost, and can't be fenced without quorum")
+                            }
+                            false => format!("{name} {state}"),
+                        }
+                    })
+                }
+                Cause::Placed { rsc, .. } => self.missing(*rsc, None),
+                Cause::Colocation {
+                    constraint, with, ..
+                } => self.missing(*with, Some(constraint)),
+                _ => None,
+            };
+            return Some(follow.unwrap_or_else(|| cause_text::cause(outcome, cause)));
+        }
+        let follows = outcome.causes.consequences.iter();
+        for it in follows.filter(|it| it.action == action && it.effect == Effect::Blocked) {
+            let other = outcome.whom(it.by).and_then(|whom| whom.rsc);
+            let found = match other {
+                Some(other) if Some(other) != whose => {
+                    let by = it.by;
+                    self.on(other, it.constraint.as_deref(), |search| {
+                        search.blocked(by).or_else(|| search.absent_whole(other))
+                    })
+                }
+                _ => self.blocked(it.by),
+            };
+            if found.is_some() {
+                return found;
+            }
+        }
+        self.too_few(action, whose)
+    }
+
+    /// Explains an action with too few runnable predecessors, using the first unrunnable one.
+    fn too_few(&mut self, action: ActionId, whose: Option<RscIdx>) -> Option<String> {
+        let plan = &self.outcome.plan;
+        let at = ActIdx(action.0.checked_sub(1)?);
+        if plan.get(at).min_before == 0 {
+            return None;
+        }
+        let before: Vec<ActIdx> = plan.get(at).ins.iter().map(|input| input.first).collect();
+        before.into_iter().find_map(|first| {
+            let it = plan.get(first);
+            let other = it.rsc.filter(|rsc| Some(*rsc) != whose && !it.runnable())?;
+            let action = ActionId(first.0 + 1);
+            self.on(other, None, |search| {
+                search
+                    .blocked(action)
+                    .or_else(|| search.absent_whole(other))
+            })
+        })
+    }
+
+    /// Explains why another resource is missing, even if it is already on the path.
+    fn missing(&mut self, rsc: RscIdx, constraint: Option<&str>) -> Option<String> {
+        let why = |search: &mut Self| {
+            let absent = search.absent_whole(rsc);
+            absent.or_else(|| search.not_promoted(rsc))
+        };
+        if self.chain.contains(&rsc) {
+            return why(self);
+        }
+        self.on(rsc, constraint, why)
+    }
+
+    /// Whether no part of the resource will run.
+    pub(super) fn is_away(&self, rsc: RscIdx) -> bool {
+        let leaves = self.outcome.facts.leaves(rsc);
+        !leaves
+            .iter()
+            .any(|leaf| planned_outcome::arrives(self.outcome, *leaf))
+    }
+
+    /// Like `absent` for a resource that may have members, using the first missing one.
+    pub(super) fn absent_whole(&mut self, rsc: RscIdx) -> Option<String> {
+        let facts = &self.outcome.facts;
+        for leaf in facts.leaves(rsc) {
+            let fate = planned_outcome::of(self.outcome, leaf);
+            let missing = fate.is_missing(!facts.rscs[leaf].active.is_empty());
+            if (missing || fate.blocked || fate.care != Care::Managed)
+                && let Some(why) = self.absent(leaf, fate)
+            {
+                if !self.chain.contains(&leaf) {
+                    self.chain.push(leaf);
+                }
+                return Some(why);
+            }
+        }
+        None
+    }
+
+    /// Explains why no instance of a promotable clone will be promoted, if so.
+    pub(super) fn not_promoted(&mut self, rsc: RscIdx) -> Option<String> {
+        let facts = &self.outcome.facts;
+        let leaves = facts.leaves(rsc);
+        let promoted =
+            |leaf: &RscIdx| self.outcome.plan.now.rscs[*leaf].next_role == Role::Promoted;
+        let promotable = |leaf: &RscIdx| facts.rscs[facts.top_of(*leaf)].flags.promotable;
+        if !leaves.iter().any(promotable) || leaves.iter().any(promoted) {
+            return None;
+        }
+        let id = cause_text::known(self.outcome, rsc);
+        let starts = |leaf: &RscIdx| planned_outcome::of(self.outcome, *leaf).does == Does::Start;
+        let runs = |leaf: &RscIdx| !facts.rscs[*leaf].active.is_empty();
+        if !leaves.iter().any(runs) && leaves.iter().any(starts) {
+            return Some(format!("{id} is started first, {AGENT_SAYS}"));
+        }
+        let why = leaves.into_iter().find_map(|leaf| self.role(leaf))?;
+        Some(format!("no instance of {id} will be promoted: {why}"))
+    }
+
+    /// Explains why the resource is restarted in place.
+    fn redone(&mut self, rsc: RscIdx) -> Option<String> {
+        let outcome = self.outcome;
+        let handled = outcome.facts.handled.iter().rev();
+        let mut own = handled.clone().filter(|(whose, ..)| *whose == rsc);
+        // A guest is restarted when a resource inside it or its connection fails.
+        let mut inside = handled.filter(|(whose, node, _)| {
+            let facts = &outcome.facts;
+            facts.rscs[*whose].launcher == Some(rsc) || facts.host_container(*node) == Some(rsc)
+        });
+        if let Some((.., how)) = own.next().or_else(|| inside.next()) {
+            return Some(cause_text::cause(outcome, how));
+        }
+        if outcome.facts.rscs[rsc].active.len() > 1 {
+            return Some("it may run on only one node (multiple-active)".to_owned());
+        }
+        // A monitor is never the cause.
+        let probe = |action: &&ActionCause| {
+            let whom = outcome.whom(action.action);
+            whom.is_some_and(|whom| whom.task == Task::Resource(Verb::Monitor))
+        };
+        let mut actions = required(outcome, rsc);
+        actions.retain(|action| !probe(action));
+        let own = actions.iter().flat_map(|action| &action.causes);
+        let telling = |cause: &Cause| {
+            !matches!(
+                cause,
+                Cause::Placed { .. }
+                    | Cause::Role { .. }
+                    | Cause::Restart { .. }
+                    | Cause::Recovery { .. }
+                    | Cause::Operation { .. }
+                    | Cause::Meta { .. }
+                    | Cause::Forget(_)
+                    | Cause::Implied(_)
+            )
+        };
+        let own: Vec<&Cause> = own
+            .filter(|(effect, cause)| *effect == Effect::Required && telling(cause))
+            .map(|(_, cause)| cause)
+            .collect();
+        if let Some(cause) = own.first() {
+            return Some(cause_text::cause(outcome, cause));
+        }
+        for action in &actions {
+            let follows = outcome.causes.consequences.iter();
+            for it in follows.filter(|it| it.action == action.action) {
+                let Some(other) = outcome.whom(it.by).and_then(|whom| whom.rsc) else {
+                    continue;
+                };
+                if other == rsc || it.effect != Effect::Required {
+                    continue;
+                }
+                let leaves = outcome.facts.leaves(other);
+                let changed =
+                    |leaf: &RscIdx| planned_outcome::of(outcome, *leaf).does != Does::Nothing;
+                let Some(leaf) = leaves.into_iter().find(changed) else {
+                    continue;
+                };
+                let why = self.on(other, it.constraint.as_deref(), |search| {
+                    search.changed(leaf)
+                });
+                if why.is_some() {
+                    return why;
+                }
+            }
+        }
+        // The resource restarts with its container.
+        let mut nodes = outcome.facts.rscs[rsc].active.iter();
+        if let Some(host) = nodes.find_map(|node| outcome.facts.host_container(*node))
+            && planned_outcome::of(outcome, host).does != Does::Nothing
+            && let Some(why) = self.on(host, None, |search| search.changed(host))
+        {
+            return Some(why);
+        }
+        // A node action is a root cause itself.
+        let numbers: Vec<ActionId> = actions.iter().map(|action| action.action).collect();
+        let mut follows = outcome.causes.consequences.iter();
+        let of_node = follows.find(|it| {
+            let by = outcome.whom(it.by);
+            numbers.contains(&it.action) && by.is_some_and(|by| by.rsc.is_none())
+        });
+        match of_node {
+            Some(it) => Some(cause_text::action(outcome, it.by)),
+            None => actions
+                .iter()
+                .find_map(|it| it.reason.as_deref().map(str::to_owned)),
+        }
+    }
+
+    /// Explains the change to a resource that others depend on.
+    pub(super) fn changed(&mut self, rsc: RscIdx) -> Option<String> {
+        let why = self.fate(rsc);
+        let id = cause_text::id(self.outcome, rsc);
+        let fate = planned_outcome::of(self.outcome, rsc);
+        let becomes = match fate.does {
+            Does::Recover if fate.from != fate.to => "is moved",
+            // A start needs no further cause.
+            Does::Start => return Some(format!("{id} is started")),
+            Does::Promote => return Some(format!("{id} is promoted")),
+            Does::Move | Does::Migrate => "is moved",
+            Does::Restart | Does::Repromote | Does::Recover => "is restarted",
+            _ => return why,
+        };
+        Some(match why {
+            Some(why) => format!("{id} {becomes}: {why}"),
+            None => format!("{id} {becomes}"),
+        })
+    }
+
+    /// Explains why the resource is promoted or demoted.
+    pub(super) fn role(&mut self, rsc: RscIdx) -> Option<String> {
+        let outcome = self.outcome;
+        let top = outcome.facts.top_of(rsc);
+        let node = cause_text::placed(outcome, rsc)?;
+        let known = outcome.causes.of_score(top, node);
+        let promoted = outcome.plan.now.rscs[rsc].next_role == Role::Promoted;
+        let mut handled = outcome.facts.handled.iter().rev();
+        if let Some((.., how)) = handled.find(|(whose, ..)| *whose == rsc && !promoted) {
+            return Some(cause_text::cause(outcome, how));
+        }
+        let mut bans = known.filter(|it| !promoted && it.score.is_minus_infinite());
+        if let Some(ban) = bans.next() {
+            return Some(cause_text::cause(outcome, &ban.cause));
+        }
+        // A colocation outweighs the agent's promotion score.
+        let mut with: Vec<&Contribution> = outcome
+            .causes
+            .of_score(rsc, node)
+            .filter(|it| matches!(it.cause, Cause::PromotedWith { .. }))
+            .filter(|it| (it.score > Score::ZERO) == promoted)
+            .collect();
+        with.sort_by_key(|it| it.score);
+        let most = if promoted { with.last() } else { with.first() };
+        if let Some(most) = most {
+            if let Cause::PromotedWith { constraint, with } = &most.cause
+                && self.is_away(*with)
+                && let Some(why) = self.missing(*with, Some(constraint))
+            {
+                return Some(why);
+            }
+            let cause = cause_text::cause(outcome, &most.cause);
+            return Some(cause_text::gives(&cause, most.score));
+        }
+        promotion(outcome, rsc)
+    }
+}
+
+/// Describes the promotion scores that decide which instance is promoted.
+pub(super) fn promotion(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
+    let top = outcome.facts.top_of(rsc);
+    if !outcome.facts.rscs[top].flags.promotable {
+        return None;
+    }
+    let promoted = |rsc: RscIdx| outcome.plan.now.rscs[rsc].next_role == Role::Promoted;
+    let scores: Vec<(RscIdx, Score)> = outcome
+        .scores
+        .iter()
+        .filter_map(|line| match line {
+            ScoreLine::Promotion { rsc, score, .. } => Some((*rsc, *score)),
+            _ => None,
+        })
+        .filter(|(instance, _)| outcome.facts.top_of(*instance) == top)
+        .collect();
+    // In a promotable group, the group has the score.
+    let is_own = |instance: RscIdx| instance == rsc || outcome.facts.is_above(instance, rsc);
+    let (_, own) = scores.iter().find(|(instance, _)| is_own(*instance))?;
+    if promoted(rsc) {
+        return Some(format!("its promotion score is {own}"));
+    }
+    // -1 is the default when the agent has set no promotion score.
+    if *own == Score::new(-1) {
+        return Some("its agent has not set a promotion score (default -1)".into());
+    }
+    let others = scores.iter().filter(|(instance, _)| promoted(*instance));
+    let others = others
+        .map(|(instance, score)| format!("; {} has {score}", cause_text::id(outcome, *instance)));
+    Some(format!(
+        "its promotion score is {own}{}",
+        others.collect::<String>()
+    ))
+}

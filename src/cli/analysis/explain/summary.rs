@@ -1,0 +1,510 @@
+//! Composes the explanation of a resource with any number of members: planned outcome, cause and
+//! fix first, then further details.
+
+use super::{
+    Asked, Shots, cause_text, load_balancer,
+    node_scores::{self, OfNode},
+    planned_outcome::{self, Care, Does, Fate},
+    resource::final_scores,
+    root_cause::{self, Root},
+    suggestions::{self, Change, Goal, Trials},
+    time,
+};
+use crate::{
+    policy::{
+        NodeIdx, Outcome, RscIdx,
+        facts::{Kind, Requires},
+    },
+    terms::{Role, Score},
+};
+
+/// Maximum number of node groups or member groups to describe.
+const GROUPS: usize = 4;
+/// Maximum number of time-based changes to describe.
+const TIMES: usize = 2;
+/// Maximum number of ids to list; larger sets are counted.
+const IDS: usize = 3;
+
+/// Suffix of the cause when resources wait for a joining node.
+const JOINS: &str = " is joining";
+
+/// An explanation, in display order.
+pub(super) struct Told {
+    /// Planned outcome and root cause, as shared by all reports.
+    pub(super) sentence: String,
+    /// `sentence` followed by the fix.
+    pub(super) head: String,
+    /// One sentence each on the dependency path, other members, other nodes and time.
+    pub(super) more: Vec<String>,
+    /// Suggested changes that are not in `head`.
+    pub(super) changes: Vec<Change>,
+    /// All suggested changes, including the one in `head`.
+    pub(super) all_changes: Vec<Change>,
+    pub(super) root: Option<Root>,
+    pub(super) times: Vec<String>,
+}
+
+/// Members with the same outcome and cause.
+struct Tale {
+    members: Vec<RscIdx>,
+    severity: u8,
+    root: Option<Root>,
+}
+
+/// Explains a resource with all its members, or a single member.
+pub(super) fn of(
+    asked: &Asked,
+    trials: &mut Trials<'_>,
+    top: RscIdx,
+    only: Option<NodeIdx>,
+) -> Told {
+    let outcome = &asked.outcome;
+    let all = parts(outcome, top);
+    let tales = tales(outcome, top, &all);
+    let Some(first) = tales.first() else {
+        let head = format!("{} has no instance.", cause_text::id(outcome, top));
+        return Told {
+            sentence: head.clone(),
+            head,
+            more: Vec::new(),
+            changes: Vec::new(),
+            all_changes: Vec::new(),
+            root: None,
+            times: Vec::new(),
+        };
+    };
+    let rsc = first.members[0];
+    let fate = planned_outcome::of(outcome, rsc);
+    let mut told = sentence(outcome, top, first, tales.len() == 1);
+    let plain = told.clone();
+    let lost = waits_for(asked, rsc);
+    let mut cures = Vec::new();
+    let missing = first.severity > 2 && fate.does != Does::Recover;
+    if lost.is_empty() && only.is_none() {
+        cures = cured(outcome, trials, first);
+    }
+    let mut more = load_balancer::told(asked, top, only);
+    if let Some(node) = only {
+        let there = nodes_of(outcome, representative(outcome, top, rsc), Some(node));
+        if let Some(answer) = there.first().and_then(|it| alone(outcome, rsc, it)) {
+            more.push(std::mem::replace(&mut told, answer));
+        }
+    }
+    if let Some(cure) = cures.first() {
+        told.push_str(&format!(" {}", cure.told()));
+    } else if let Some(back) = back(outcome, first).filter(|_| lost.is_empty() && missing) {
+        told.push_str(&format!(" {back}"));
+    }
+    if let Some(root) = first.root.as_ref().filter(|root| !root.way.is_empty()) {
+        more.push(format!("Dependency chain: {}.", root.way.join(", then ")));
+    }
+    for tale in tales.iter().skip(1).take(GROUPS) {
+        let told = sentence(outcome, top, tale, false);
+        // Do not repeat the cause.
+        let known = first.root.as_ref().map(|root| format!(": {}.", root.why));
+        let same = known.and_then(|why| told.strip_suffix(&why).map(str::to_owned));
+        if let Some(same) = same {
+            more.push(format!("{same}, for the same reason."));
+            continue;
+        }
+        let own = match lost.is_empty() && only.is_none() {
+            true => cured(outcome, trials, tale),
+            false => Vec::new(),
+        };
+        more.push(match own.first() {
+            Some(cure) => format!("{told} {}", cure.told()),
+            None => told,
+        });
+    }
+    // A bundled resource cannot run elsewhere.
+    let at_home = outcome.facts.bundle_of(rsc).is_some();
+    if !missing && only.is_none() && !at_home {
+        let other = representative(outcome, top, rsc);
+        more.extend(promoted(outcome, rsc).filter(|_| all.len() == 1));
+        let why = first.root.as_ref().map_or("", |root| &root.why);
+        more.extend(elsewhere(outcome, other, why));
+    }
+    for shots in &lost {
+        more.push(match shots.told() {
+            Some(told) => told,
+            None => format!("{} is not fenced yet.", shots.node),
+        });
+    }
+    let own = vec![rsc];
+    let chain = first.root.as_ref().map_or(&own, |root| &root.chain);
+    let times = time::told(asked, chain);
+    more.extend(times.iter().take(TIMES).cloned());
+    let mut changes: Vec<Change> = cures.iter().skip(1).cloned().collect();
+    if lost.is_empty() && (!missing || only.is_some()) && cures.is_empty() && !at_home {
+        let other = representative(outcome, top, rsc);
+        // If all instances are placed, there is nowhere to move them.
+        if other != rsc || all.len() == 1 || outcome.facts.rscs[top].group().is_some() {
+            let chain = if other == rsc { chain } else { &[other][..] };
+            cures = suggestions::moves(trials, chain, only);
+        }
+        changes.clone_from(&cures);
+    }
+    Told {
+        sentence: plain,
+        head: told,
+        more,
+        changes,
+        all_changes: cures,
+        root: first.root.clone(),
+        times,
+    }
+}
+
+/// Returns fixes for the members' problem, if they have one.
+fn cured(outcome: &Outcome, trials: &mut Trials<'_>, tale: &Tale) -> Vec<Change> {
+    let rsc = tale.members[0];
+    let fate = planned_outcome::of(outcome, rsc);
+    let missing = tale.severity > 2 && fate.does != Does::Recover;
+    if !missing && fate.does != Does::Demote {
+        return Vec::new();
+    }
+    let own = vec![rsc];
+    let chain = tale.root.as_ref().map_or(&own, |root| &root.chain);
+    let why = tale.root.as_ref().map_or("", |root| &root.why);
+    if why.contains(root_cause::AGENT_SAYS) || why.ends_with(JOINS) {
+        return Vec::new();
+    }
+    suggestions::cures(trials, chain, &goal(outcome, rsc, &fate), why)
+}
+
+/// Names the nodes whose return would resolve a problem that no `crm` command fixes. No option
+/// change is suggested instead: nothing can be written without quorum, and two partitions that both
+/// continued would run every resource twice.
+fn back(outcome: &Outcome, tale: &Tale) -> Option<String> {
+    let why = &tale.root.as_ref()?.why;
+    let facts = &outcome.facts;
+    let members = facts.node_order.iter().copied();
+    let members = members.filter(|node| !facts.nodes[*node].pacemaker_remote);
+    if why.contains(root_cause::AGENT_SAYS) || why.ends_with(JOINS) {
+        return Some("No action is needed.".to_owned());
+    }
+    let start = "run `systemctl start systole` there";
+    if why.contains("quorum") {
+        let away = members.filter(|node| !facts.nodes[*node].online);
+        let away: Vec<&str> = away.map(|node| cause_text::name(outcome, node)).collect();
+        return Some(match away.is_empty() {
+            true => "No member is known to be offline: `crm doctor` shows which votes are missing."
+                .into(),
+            false => format!(
+                "This is resolved when enough of these nodes rejoin ({start}): {}.",
+                away.join(", ")
+            ),
+        });
+    }
+    let named = |node: &NodeIdx| {
+        let mut words = why.split([' ', ',', ':', ';', '(', ')']);
+        words.any(|word| word == cause_text::name(outcome, *node))
+    };
+    let gone = members.filter(named).filter(|node| {
+        let it = &facts.nodes[*node];
+        !it.online || it.shutdown
+    });
+    let gone: Vec<NodeIdx> = gone.collect();
+    let unproven = gone.iter().find(|node| facts.nodes[**node].unclean);
+    if let Some(lost) = unproven.map(|node| cause_text::name(outcome, *node)) {
+        return Some(format!(
+            "This is resolved when {lost} is proven to be off: if you are certain that it is, run \
+             `crm node clearstate {lost}`."
+        ));
+    }
+    let names: Vec<&str> = gone
+        .iter()
+        .map(|node| cause_text::name(outcome, *node))
+        .collect();
+    match names.as_slice() {
+        [] => None,
+        [one] => Some(format!("This is resolved when {one} rejoins ({start}).")),
+        some => Some(format!(
+            "This is resolved when one of these nodes rejoins ({start}): {}.",
+            some.join(", ")
+        )),
+    }
+}
+
+/// Returns the opening sentence for each group of `parts` with the same outcome, worst first.
+pub(super) fn about(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
+    let tales = tales(outcome, top, parts);
+    let whole = tales.len() == 1 && self::parts(outcome, top).len() == parts.len();
+    let told = tales.iter();
+    told.map(|tale| sentence(outcome, top, tale, whole))
+        .collect()
+}
+
+/// Returns the opening sentence for a single primitive.
+pub(super) fn one(outcome: &Outcome, rsc: RscIdx) -> String {
+    about(outcome, rsc, &[rsc]).concat()
+}
+
+/// Returns the primitives relevant to the user. For a bundle these are the resources inside the
+/// containers, as long as the containers are healthy.
+fn parts(outcome: &Outcome, top: RscIdx) -> Vec<RscIdx> {
+    let facts = &outcome.facts;
+    let mut all = facts.leaves(top);
+    let severity = |rsc: &RscIdx| {
+        planned_outcome::of(outcome, *rsc).severity(!facts.rscs[*rsc].active.is_empty())
+    };
+    if let Kind::Bundle(bundle) = &facts.rscs[top].kind {
+        let containers = bundle.replicas.iter().map(|it| it.container);
+        let containers: Vec<RscIdx> = containers.collect();
+        let inside: Vec<RscIdx> = bundle.replicas.iter().filter_map(|it| it.child).collect();
+        if inside.is_empty() || containers.iter().any(|it| severity(it) > 0) {
+            return containers;
+        }
+        return inside;
+    }
+    // Omit spare instances if other instances of the clone run or will run.
+    let runs = |rsc: &RscIdx| {
+        !facts.rscs[*rsc].active.is_empty() || cause_text::placed(outcome, *rsc).is_some()
+    };
+    let used: Vec<RscIdx> = all.iter().copied().filter(|rsc| runs(rsc)).collect();
+    all.retain(|rsc| {
+        let same = |other: &RscIdx| facts.rscs[*other].xml_id == facts.rscs[*rsc].xml_id;
+        runs(rsc) || !used.iter().any(same)
+    });
+    all
+}
+
+/// Groups members by outcome and cause, worst first.
+fn tales(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Tale> {
+    let facts = &outcome.facts;
+    let mut tales: Vec<Tale> = Vec::new();
+    let single = parts.len() == 1;
+    for rsc in parts {
+        let fate = planned_outcome::of(outcome, *rsc);
+        let active = !facts.rscs[*rsc].active.is_empty();
+        let severity = fate.severity(active);
+        let in_group = matches!(facts.rscs[top].kind, Kind::Group(_));
+        // The placement of healthy instances needs no explanation.
+        let root = (single || severity > 1 || in_group)
+            .then(|| root_cause::of(outcome, top, *rsc))
+            .flatten();
+        let why = |root: &Option<Root>| root.as_ref().map(|root| root.why.clone());
+        let alike = |tale: &&mut Tale| {
+            let other = planned_outcome::of(outcome, tale.members[0]);
+            (other.does, other.blocked, other.care) == (fate.does, fate.blocked, fate.care)
+                && facts.rscs[tale.members[0]].active.is_empty() != active
+                && (why(&tale.root) == why(&root) || severity <= 2)
+        };
+        match tales.iter_mut().find(alike) {
+            Some(tale) => tale.members.push(*rsc),
+            None => tales.push(Tale {
+                members: vec![*rsc],
+                severity,
+                root,
+            }),
+        }
+    }
+    // Report a demotion before the promotion that replaces it.
+    tales.sort_by_key(|tale| {
+        let demoted = planned_outcome::of(outcome, tale.members[0]).does == Does::Demote;
+        std::cmp::Reverse((tale.severity, demoted))
+    });
+    tales
+}
+
+/// Describes the state, planned outcome and cause of a group of members.
+fn sentence(outcome: &Outcome, top: RscIdx, tale: &Tale, whole: bool) -> String {
+    let ids: Vec<&str> = tale
+        .members
+        .iter()
+        .map(|rsc| cause_text::id(outcome, *rsc))
+        .collect();
+    let all = cause_text::id(outcome, top);
+    let (subject, many) = match ids.as_slice() {
+        _ if whole => (all.to_owned(), false),
+        [one] => ((*one).to_owned(), false),
+        ids if ids.len() <= IDS => (cause_text::listed(ids), true),
+        ids => {
+            let what = match outcome.facts.rscs[top].kind {
+                Kind::Clone(_) => "instances",
+                Kind::Group(_) => "members",
+                _ => "parts",
+            };
+            (format!("{} {what} of {all}", ids.len()), true)
+        }
+    };
+    let facts = &outcome.facts;
+    if facts.options.fencing_enabled && !facts.fence_device_known {
+        let runs = planned_outcome::told(outcome, &subject, &tale.members, many);
+        let runs = runs.split(", and ").next().unwrap_or(&runs).to_owned();
+        return runs
+            + ", and the cluster takes no action at all: fencing is on, but there is no fence \
+                 device (`crm configure primitive ID stonith:AGENT ...` adds one; `crm configure \
+                 property stonith-enabled=false` disables fencing, if no data is shared).";
+    }
+    let mut told = planned_outcome::told(outcome, &subject, &tale.members, many);
+    if let Some(root) = &tale.root {
+        // Avoid repeating the subject's name.
+        let own = root.why.strip_prefix(&format!("{subject} "));
+        let own = own.filter(|_| !many).map(|why| format!("it {why}"));
+        told.push_str(&format!(": {}", own.as_ref().unwrap_or(&root.why)));
+    }
+    told + "."
+}
+
+/// Returns the goal that a fix must achieve.
+fn goal(outcome: &Outcome, rsc: RscIdx, fate: &Fate) -> Goal {
+    let active = !outcome.facts.rscs[rsc].active.is_empty();
+    match fate.does {
+        _ if fate.care != Care::Managed => Goal::Managed,
+        Does::Demote => Goal::Promoted,
+        _ if fate.is_missing(active) && !(fate.blocked && fate.does == Does::Stop) => {
+            // If other instances run, the goal is this instance's node.
+            let own = fate.from.or(fate.to);
+            match own.filter(|_| !taken(outcome, rsc).is_empty()) {
+                Some(own) => Goal::On(cause_text::name(outcome, own).to_owned()),
+                None => Goal::Anywhere,
+            }
+        }
+        _ => Goal::Done,
+    }
+}
+
+/// Picks the instance used to explain why a clone does not run on more nodes: an unplaced one, if
+/// any.
+fn representative(outcome: &Outcome, top: RscIdx, rsc: RscIdx) -> RscIdx {
+    let facts = &outcome.facts;
+    let mut all = facts.leaves(top).into_iter();
+    let free = all.find(|other| {
+        facts.rscs[*other].xml_id == facts.rscs[rsc].xml_id
+            && facts.rscs[*other].active.is_empty()
+            && cause_text::placed(outcome, *other).is_none()
+    });
+    free.unwrap_or(rsc)
+}
+
+fn nodes_of(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<OfNode> {
+    let scores = final_scores(outcome, rsc);
+    let all = outcome.facts.node_order.iter().copied();
+    all.filter(|node| only.map_or(!outcome.facts.is_guest(*node), |only| only == *node))
+        .map(|node| node_scores::of_node(outcome, rsc, node, scores.get(&node).copied()))
+        .collect()
+}
+
+/// Returns the names of the nodes on which the resource or another instance of it will run.
+fn taken(outcome: &Outcome, rsc: RscIdx) -> Vec<&str> {
+    let facts = &outcome.facts;
+    let same = outcome.placed.iter().filter(|(other, _)| {
+        facts.rscs[*other].xml_id == facts.rscs[rsc].xml_id
+            && planned_outcome::arrives(outcome, *other)
+    });
+    same.filter_map(|(_, node)| *node)
+        .map(|node| cause_text::name(outcome, node))
+        .collect()
+}
+
+/// Explains why the resource does not run on the queried node; `None` if it will run there.
+fn alone(outcome: &Outcome, rsc: RscIdx, node: &OfNode) -> Option<String> {
+    let taken = taken(outcome, rsc);
+    if taken.contains(&node.name.as_str()) {
+        return None;
+    }
+    let best = taken.first().copied();
+    let (id, name) = (cause_text::id(outcome, rsc), &node.name);
+    Some(match against(outcome, rsc, node, best) {
+        (true, why) => format!("{name} may not run {id}: {why}."),
+        (false, why) => format!("{id} is not placed on {name}: {why}."),
+    })
+}
+
+/// Returns whether a node is ruled out entirely, and why it was not chosen.
+fn against(outcome: &Outcome, rsc: RscIdx, node: &OfNode, best: Option<&str>) -> (bool, String) {
+    match (&node.obstacle, node.score) {
+        (Some((why, cure)), _) => {
+            let cure = cure
+                .as_ref()
+                .map(|it| format!(" (`crm {it}` resolves this)"));
+            (true, format!("{why}{}", cure.unwrap_or_default()))
+        }
+        (None, None) => (
+            true,
+            "no constraint allows it there (symmetric-cluster=false, or resource-discovery)"
+                .to_owned(),
+        ),
+        (None, Some(mine)) if mine.is_minus_infinite() => (true, format!("its score is {mine}")),
+        (None, Some(mine)) => {
+            let scores = final_scores(outcome, rsc);
+            let best = best.and_then(|name| outcome.facts.node_by_name(name));
+            let theirs: Option<Score> = best.and_then(|node| scores.get(&node).copied());
+            let than = if theirs == Some(mine) {
+                "the same"
+            } else {
+                "a lower"
+            };
+            (false, format!("{than} score, {mine}"))
+        }
+    }
+}
+
+/// Explains why other nodes were not chosen, grouped by reason.
+fn elsewhere(outcome: &Outcome, rsc: RscIdx, known: &str) -> Vec<String> {
+    let taken = taken(outcome, rsc);
+    let active = outcome.facts.rscs[rsc].active.iter();
+    let left: Vec<&str> = active
+        .map(|node| cause_text::name(outcome, *node))
+        .collect();
+    let mut groups: Vec<(bool, String, Vec<String>)> = Vec::new();
+    for node in nodes_of(outcome, rsc, None) {
+        // Why it leaves its node has already been explained.
+        if taken.contains(&node.name.as_str())
+            || (!known.is_empty() && left.contains(&node.name.as_str()))
+        {
+            continue;
+        }
+        let (never, why) = against(outcome, rsc, &node, taken.first().copied());
+        if !known.is_empty() && why.starts_with(known) {
+            continue;
+        }
+        match groups.iter_mut().find(|it| it.1 == why) {
+            Some((.., names)) => names.push(node.name),
+            None => groups.push((never, why, vec![node.name])),
+        }
+    }
+    let mut told: Vec<String> = groups
+        .iter()
+        .take(GROUPS)
+        .map(|(never, why, names)| {
+            let not = if *never { "Not on " } else { "" };
+            format!("{not}{}: {why}.", names.join(", "))
+        })
+        .collect();
+    let left: usize = groups.iter().skip(GROUPS).map(|it| it.2.len()).sum();
+    if left > 0 {
+        told.push(format!("{left} more nodes are in the table (--scores)."));
+    }
+    told
+}
+
+/// Explains why an instance of a promotable clone is or is not promoted.
+fn promoted(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
+    cause_text::placed(outcome, rsc)?;
+    let why = root_cause::promotion(outcome, rsc)?;
+    let not = match outcome.plan.now.rscs[rsc].next_role {
+        Role::Promoted => "",
+        _ => "not ",
+    };
+    Some(format!("It is {not}chosen for promotion: {why}."))
+}
+
+/// Returns the lost nodes that must be fenced before the resource can start. While there is one, no
+/// constraint affects its placement.
+fn waits_for(asked: &Asked, rsc: RscIdx) -> Vec<&Shots> {
+    let facts = &asked.outcome.facts;
+    let it = &facts.rscs[rsc];
+    let placed = cause_text::placed(&asked.outcome, rsc);
+    let stays = placed.is_none_or(|node| it.active.contains(&node));
+    let was_there = |shots: &&Shots| {
+        let mut active = it.active.iter();
+        active.any(|node| facts.nodes[*node].name.as_str() == shots.node)
+    };
+    let all = asked.shots.iter();
+    if it.active.is_empty() && !stays && it.requires >= Requires::Fencing {
+        return all.collect();
+    }
+    all.filter(was_there).collect()
+}

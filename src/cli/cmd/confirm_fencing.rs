@@ -1,0 +1,195 @@
+//! Manual confirmation that a node is off. The cluster trusts it and recovers the node's resources,
+//! so an interactive user is shown the consequences first. Scripts are not prompted.
+
+use crate::{
+    cib::Cib,
+    cli::{
+        admin::facts::facts_of,
+        analysis::{fencing_attempts::Shots, forecast},
+        args::Vouching,
+        change::{is_on, is_two_nodes, vouched},
+        failure::Failure,
+        shell::Shell,
+        show::Fencing,
+    },
+    clock,
+    policy::{Input, NodeIdx, facts::Facts},
+    rpc::{AdminRequest, ClusterStatus},
+    simulate::Draft,
+    terms::CrmExit,
+};
+
+/// Purpose of the confirmation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum For {
+    /// Recover the node's resources.
+    Recovery,
+    /// Remove the node from the cluster, which also recovers its resources.
+    Removal,
+}
+
+/// The result of asking the operator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Decision {
+    /// Dry run; do nothing.
+    Stop,
+    /// No prompt was shown, or no confirmation was needed.
+    Proceed,
+    /// The operator confirmed that a lost node is off.
+    Confirmed,
+}
+
+/// Sends the confirmation to the cluster.
+pub(crate) fn confirm(shell: &mut Shell, node: String, how: &Vouching) -> Result<(), Failure> {
+    if shell.access.live() && decide(shell, &node, For::Recovery, how)? == Decision::Stop {
+        return Ok(());
+    }
+    shell.pass(AdminRequest::Confirm { node })
+}
+
+/// Whether a member may be removed now. Removing a lost member releases its resources for recovery.
+pub(crate) fn may_remove(shell: &mut Shell, node: &str, how: &Vouching) -> Result<bool, Failure> {
+    let decision = decide(shell, node, For::Removal, how)?;
+    if decision == Decision::Confirmed {
+        // The cluster removes a lost node only after its fencing has been confirmed.
+        let node = node.to_owned();
+        shell.pass(AdminRequest::Confirm { node })?;
+    }
+    Ok(decision != Decision::Stop)
+}
+
+/// Shows the meaning and consequences of the confirmation, and prompts an interactive user.
+fn decide(shell: &mut Shell, node: &str, what: For, how: &Vouching) -> Result<Decision, Failure> {
+    let asks = how.ask || (shell.person && !how.yes && !shell.force && !how.dry_run);
+    let confirms = how.yes && what == For::Removal;
+    let unasked = match how.dry_run {
+        true => Decision::Stop,
+        false => Decision::Proceed,
+    };
+    if !asks && !confirms && !how.dry_run {
+        return Ok(unasked);
+    }
+    let (cib, status) = shell.access.whole()?;
+    let facts = facts_of(&cib);
+    // The daemon rejects an unknown node and lists the known ones.
+    let Some(at) = facts.node_by_name(node) else {
+        return Ok(unasked);
+    };
+    let text = match told(&cib, &facts, at, status.as_ref(), what) {
+        Ok(text) => text,
+        Err(known) => {
+            // Removing a node that is not lost needs no message.
+            if how.dry_run || what == For::Recovery {
+                shell.say(&known)?;
+            }
+            return Ok(unasked);
+        }
+    };
+    shell.show(&text)?;
+    if how.dry_run {
+        return Ok(Decision::Stop);
+    }
+    if confirms || shell.ask(&format!("Is {node} definitely off?"))? {
+        return Ok(Decision::Confirmed);
+    }
+    Err(Failure::new(CrmExit::ERROR, "nothing was done"))
+}
+
+/// Describes the confirmation and its consequences, or returns why none is needed.
+fn told(
+    cib: &Cib,
+    facts: &Facts,
+    at: NodeIdx,
+    status: Option<&ClusterStatus>,
+    what: For,
+) -> Result<String, String> {
+    let name = facts.nodes[at].name.as_str();
+    let recovers = status.filter(|_| what == For::Recovery);
+    if let Some(why) = is_on(cib, facts, at, recovers) {
+        return Err(why);
+    }
+    let mut text = vouched(name) + "\n";
+    if is_two_nodes(recovers) {
+        text.push_str(&format!(
+            "You also confirm that {name} has not continued alone since: any changes it made are \
+             discarded.\n"
+        ));
+    }
+    if what == For::Removal {
+        text.push_str(&format!(
+            "Removing {name} from the cluster implies this confirmation, because it is lost and \
+             was not fenced.\n"
+        ));
+    }
+    let shots = Shots::of(facts, at, &Fencing::of(status));
+    if let Some(failures) = shots.as_ref().and_then(Shots::failures) {
+        text.push_str(&format!("So far, {failures}\n"));
+    }
+    text.push_str(&match follows(cib, name, status) {
+        None => "The effect can't be previewed.\n".to_owned(),
+        Some(deeds) if deeds.is_empty() => "No resources will be started or moved.\n".to_owned(),
+        Some(deeds) => format!("Planned actions:\n  {}\n", deeds.join("\n  ")),
+    });
+    Ok(text)
+}
+
+/// Returns the actions that follow once the node is considered off; `None` if ACLs hide part of the
+/// CIB.
+fn follows(cib: &Cib, name: &str, status: Option<&ClusterStatus>) -> Option<Vec<String>> {
+    if !crate::cli::access::hidden(cib).is_empty() {
+        return None;
+    }
+    let input = Input {
+        quorum: status.map(|status| status.quorate),
+        ..clock::input_at(clock::wall_s())
+    };
+    let mut draft = Draft::new(cib.root(), input.now_s);
+    draft.take_down(name, None).ok()?;
+    let played = forecast::play(draft.cib(), &input).ok()?;
+    let deeds = played.rounds.iter().flat_map(|round| round.deeds());
+    Some(deeds.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::xml::Limits;
+
+    #[test]
+    fn confirmation_shows_warning_and_consequences() {
+        let runs = |node: &str, rc: u8| {
+            let task = if rc == 0 { "start" } else { "monitor" };
+            format!(
+                r#"<lrm id="{node}"><lrm_resources><lrm_resource id="vip" class="ocf" provider="systole" type="Dummy"><lrm_rsc_op id="vip_last_0" operation_key="vip_{task}_0" operation="{task}" transition-key="1:1:{rc}:u" transition-magic="0:{rc};1:1:{rc}:u" call-id="1" rc-code="{rc}" op-status="0" interval="0" op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/></lrm_resource></lrm_resources></lrm>"#
+            )
+        };
+        let text = format!(
+            r#"<cib validate-with="pacemaker-4.0" have-quorum="1" dc-uuid="1"><configuration><crm_config/><nodes><node id="1" uname="a"/><node id="2" uname="b"/><node id="3" uname="c"/></nodes><resources><primitive id="fence" class="stonith" type="x"/><primitive id="vip" class="ocf" provider="systole" type="Dummy"/></resources><constraints/></configuration><status>
+            <node_state id="1" uname="a" in_ccm="9" crmd="9" join="member" expected="member">{}</node_state>
+            <node_state id="2" uname="b" in_ccm="0" crmd="0" join="down" expected="member">{}</node_state>
+            <node_state id="3" uname="c" in_ccm="0" crmd="0" join="down" expected="down"/></status></cib>"#,
+            runs("1", 7),
+            runs("2", 0)
+        );
+        let cib = Cib::parse(&text, &Limits::CIB).expect("a CIB");
+        let facts = facts_of(&cib);
+        let told = |name: &str, what| {
+            let at = facts.node_by_name(name).expect("configured");
+            told(&cib, &facts, at, None, what)
+        };
+        let vouched = told("b", For::Recovery).expect("it is lost");
+        assert!(vouched.contains("You confirm that b is off"), "{vouched}");
+        assert!(vouched.contains("vip"), "{vouched}");
+        assert!(
+            vouched.contains("(a)") || vouched.contains("-> a"),
+            "{vouched}"
+        );
+        assert!(!vouched.contains("from the cluster"), "{vouched}");
+        let removed = told("b", For::Removal).expect("it is lost");
+        assert!(removed.contains("Removing b from the cluster"), "{removed}");
+        for (name, why) in [("a", "is up"), ("c", "is known to be off")] {
+            let known = told(name, For::Removal).expect_err("nothing hangs on it");
+            assert!(known.contains(why), "{known}");
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Handles attributes that conflict with one being set. They are removed with `--force` or after
+//! confirmation; otherwise a warning explains their effect.
+
+use crate::{
+    cli::{
+        admin::conflicts::{self, Asked, Rival},
+        failure::Failure,
+        shell::Shell,
+    },
+    xml::Element,
+};
+
+/// Sets a meta attribute on resources and handles conflicting attributes.
+pub(super) fn set_meta(
+    shell: &mut Shell,
+    ids: &[String],
+    name: &str,
+    value: &str,
+) -> Result<(), Failure> {
+    let root = shell.cib()?.into_root();
+    let mut gone = Vec::new();
+    for id in ids {
+        gone.extend(given_up(shell, &root, Asked::Resource { id, name, value })?);
+    }
+    let put = conflicts::set_meta(&mut *shell.access, ids, name, value, &gone)?;
+    for why in put.held {
+        shell.warn(&why);
+    }
+    shell.settle(put.changed)
+}
+
+/// Returns the conflicting attributes to remove.
+pub(super) fn given_up(
+    shell: &mut Shell,
+    root: &Element,
+    asked: Asked<'_>,
+) -> Result<Vec<Rival>, Failure> {
+    let found = conflicts::of(root, asked);
+    if found.is_empty() {
+        return Ok(found);
+    }
+    let names: Vec<String> = found.iter().map(ToString::to_string).collect();
+    let names = names.join(", ");
+    if shell.force {
+        shell.warn(&format!("also removed: {names}"));
+        return Ok(found);
+    }
+    let agreed =
+        shell.person && shell.ask(&format!("Conflicting attributes: {names}. Remove them?"))?;
+    Ok(if agreed { found } else { Vec::new() })
+}

@@ -1,0 +1,363 @@
+//! `crm history` subcommands: show or compare saved transitions, or list the actions for a resource
+//! or node.
+
+use regex::Regex;
+
+use super::{events, explain, history, shadow};
+use crate::{
+    cib::Cib,
+    cli::{
+        access,
+        admin::facts::facts_of,
+        args::{Explain, Past},
+        failure::Failure,
+        scheduler_inputs,
+        shell::Shell,
+        show::{self, changes::lines_changed},
+    },
+    clock, graph,
+    language::{Document, Secrets},
+    policy::{Input, schedule},
+    rpc::Paths,
+    terms::{CrmExit, DateTime},
+    xml::Element,
+};
+
+/// Runs a `crm history` subcommand.
+pub(crate) fn run(shell: &mut Shell, past: Past) -> Result<(), Failure> {
+    match past {
+        Past::Transitions => history::list(shell, usize::MAX, false),
+        Past::Latest => history::list(shell, 1, false),
+        Past::Info => info(shell),
+        Past::Transition { words } => transition(shell, &words),
+        Past::Graph { input, file } => {
+            let kept = read(&one(input)?)?;
+            picture(shell, &kept.root, kept.time_s, Form::Svg, file.as_deref())
+        }
+        Past::Show { input, what } => {
+            let cib = cib_of(shell, &input)?;
+            if what == "status" {
+                let facts = facts_of(&cib);
+                let wanted = show::Wanted {
+                    inactive: true,
+                    ..show::Wanted::default()
+                };
+                let mut page = show::Page::new();
+                for entry in show::status(&facts, &wanted) {
+                    page.space();
+                    page.entry(0, &entry);
+                }
+                return shell.say(page.text());
+            }
+            let configuration = cib.configuration().cloned();
+            let configuration = configuration.unwrap_or_else(|| Element::new("configuration"));
+            let masked = Secrets::default().masked(&configuration);
+            shell.say(&Document::new(masked).show(|_, _| true))
+        }
+        Past::Diff { from, to } => {
+            let (from, to) = (cib_of(shell, &from)?, cib_of(shell, &to)?);
+            let empty = Element::new("configuration");
+            let old = from.configuration().unwrap_or(&empty);
+            let new = to.configuration().unwrap_or(&empty);
+            shell.say(&lines_changed(old, new))
+        }
+        Past::Peinputs { inputs } => files(shell, &inputs),
+        Past::Resource { ids } => history::about(shell, &ids),
+        Past::Node { names } => history::about(shell, &names),
+        Past::Limit { from, to } => {
+            let time = |text: Option<String>| text.map(|text| time_s(&text)).transpose();
+            let (from_s, to_s) = (time(from)?, time(to)?);
+            prompted(shell)?;
+            (shell.past.from_s, shell.past.to_s) = (from_s, to_s);
+            Ok(())
+        }
+        Past::Exclude { pattern } => exclude(shell, pattern.as_deref()),
+        Past::Detail { count } => {
+            prompted(shell)?;
+            shell.past.deeds = Some(count);
+            Ok(())
+        }
+        Past::Log { words, last, json } => {
+            let asked = events::Asked {
+                words,
+                last,
+                json,
+                to_s: None,
+            };
+            events::run(shell, &asked)
+        }
+        Past::Refresh { words } => super::unsupported::answer(shell, "history refresh", &words),
+    }
+}
+
+/// Runs `crm history transition` with crmsh's arguments.
+fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let (what, rest) = match words.as_slice() {
+        [what @ ("log" | "save" | "tags" | "showdot"), rest @ ..] => (*what, rest),
+        // The explanation includes the details that crmsh shows besides the actions.
+        rest => ("", rest),
+    };
+    let input = one(rest.first().map(|word| (*word).to_owned()))?;
+    match (what, rest) {
+        ("save", [] | [_] | [_, _]) => shadow::import(shell, &input, rest.get(1).copied()),
+        ("log" | "tags", [] | [_]) => {
+            let asked = events::Asked {
+                to_s: next(&input),
+                words: vec![input],
+                last: usize::MAX,
+                json: false,
+            };
+            match what {
+                "log" => events::run(shell, &asked),
+                _ => events::tags(shell, &asked),
+            }
+        }
+        ("showdot", [] | [_]) => {
+            let kept = read(&input)?;
+            picture(shell, &kept.root, kept.time_s, Form::Dot, None)
+        }
+        ("", [] | [_]) => explain::run(
+            shell,
+            &Explain {
+                what: Vec::new(),
+                node: None,
+                transition: Some(input),
+                scores: false,
+                json: false,
+            },
+        ),
+        (_, [.., more]) => Err(Failure::usage(format!("unexpected argument {more:?}"))
+            .cure("crm history transition [log|tags|showdot|save] [NUMBER [NAME]]")),
+        (_, []) => Ok(()),
+    }
+}
+
+/// Returns the start time of the following transition.
+fn next(input: &str) -> Option<i64> {
+    let data = &Paths::from_env().data;
+    let name = scheduler_inputs::meant(data, input)?;
+    let names = history::names().ok()?;
+    let at = names.iter().position(|kept| *kept == name)?;
+    let next = scheduler_inputs::read(data, *names.get(at + 1)?).ok()?;
+    next.cib.get("execution-date")?.parse().ok()
+}
+
+/// Returns the named input, or else the newest.
+fn one(input: Option<String>) -> Result<String, Failure> {
+    if let Some(input) = input {
+        return Ok(input);
+    }
+    let names = history::names()?;
+    let newest = names.last().map(ToString::to_string);
+    newest.ok_or_else(history::none_kept)
+}
+
+/// A saved scheduler input, or any CIB file.
+struct Kept {
+    root: Element,
+    time_s: i64,
+}
+
+impl Kept {
+    fn of(root: Element) -> Self {
+        let time = root
+            .get("execution-date")
+            .and_then(|text| text.parse().ok());
+        Kept {
+            time_s: time.unwrap_or_else(clock::wall_s),
+            root,
+        }
+    }
+}
+
+fn read(input: &str) -> Result<Kept, Failure> {
+    let cib = explain::past_cib(&Paths::from_env().data, input)?;
+    Ok(Kept::of(cib.into_root()))
+}
+
+fn cib_of(shell: &mut Shell, input: &str) -> Result<Cib, Failure> {
+    match input {
+        "live" | "now" => shell.cib(),
+        input => read(input).map(|kept| Cib::new(kept.root)),
+    }
+}
+
+/// Output format of a transition graph.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    /// SVG image.
+    Svg,
+    /// Graphviz source.
+    Dot,
+}
+
+impl Form {
+    /// Parses crmsh's arguments: renderer, output file and format.
+    pub(super) fn of(words: &[String]) -> Result<(Self, Option<&str>), Failure> {
+        let (dot, rest) = match words.split_first() {
+            Some((first, rest)) if first == "dot" => (true, rest),
+            _ => (false, words),
+        };
+        let file = rest.first().map(String::as_str);
+        match rest.get(1).map(String::as_str) {
+            None if dot => Ok((Form::Dot, file)),
+            None | Some("svg") => Ok((Form::Svg, file)),
+            Some("dot" | "gv") => Ok((Form::Dot, file)),
+            Some(other) => Err(
+                Failure::usage(format!("unsupported graph format {other:?}")).cure(format!(
+                    "use svg or dot; Graphviz converts dot to other formats: dot -T{other}"
+                )),
+            ),
+        }
+    }
+}
+
+/// Renders a saved transition as SVG.
+pub(crate) fn svg(kept: scheduler_inputs::Saved) -> String {
+    let kept = Kept::of(kept.cib);
+    drawn(&kept.root, kept.time_s, Form::Svg)
+}
+
+fn drawn(root: &Element, now_s: i64, form: Form) -> String {
+    let input = Input {
+        causes: false,
+        ..clock::input_at(now_s)
+    };
+    let graph = schedule(root, &input).graph;
+    match form {
+        Form::Svg => graph::svg(&graph),
+        Form::Dot => graph::Drawing::of(&graph).to_string(),
+    }
+}
+
+/// Renders the transition computed from this CIB.
+pub(super) fn picture(
+    shell: &mut Shell,
+    root: &Element,
+    now_s: i64,
+    form: Form,
+    file: Option<&str>,
+) -> Result<(), Failure> {
+    let text = drawn(root, now_s, form);
+    match file {
+        Some(file) => access::store(file.as_ref(), &text),
+        None => shell.say(&text),
+    }
+}
+
+fn info(shell: &mut Shell) -> Result<(), Failure> {
+    let names = history::names()?;
+    let data = &Paths::from_env().data;
+    let time = |name: Option<&scheduler_inputs::Name>| {
+        let kept = scheduler_inputs::read(data, *name?).ok()?;
+        let time_s: i64 = kept.cib.get("execution-date")?.parse().ok()?;
+        Some(DateTime::from_epoch(time_s).to_string())
+    };
+    let unknown = || "an unknown time".to_owned();
+    let (first, last) = (time(names.first()), time(names.last()));
+    shell.say(&format!(
+        "Transitions: {} from {} to {}\nSaved in: {}",
+        names.len(),
+        first.unwrap_or_else(unknown),
+        last.unwrap_or_else(unknown),
+        scheduler_inputs::folder(data).display()
+    ))
+}
+
+fn files(shell: &mut Shell, inputs: &[String]) -> Result<(), Failure> {
+    let data = &Paths::from_env().data;
+    let names = history::names()?;
+    let wanted: Vec<scheduler_inputs::Name> = inputs
+        .iter()
+        .map(|input| {
+            let name = scheduler_inputs::meant(data, input).filter(|name| names.contains(name));
+            name.ok_or_else(|| {
+                Failure::new(
+                    CrmExit::NO_SUCH,
+                    format!("there is no saved transition {input:?}"),
+                )
+                .cure("crm history transitions lists them")
+            })
+        })
+        .collect::<Result<_, _>>()?;
+    let shown = if wanted.is_empty() { &names } else { &wanted };
+    let lines: Vec<String> = shown
+        .iter()
+        .map(|name| scheduler_inputs::file(data, *name).display().to_string())
+        .collect();
+    shell.say(&lines.join("\n"))
+}
+
+/// Rejects session settings outside an interactive or batch session, where they would have no
+/// effect.
+fn prompted(shell: &Shell) -> Result<(), Failure> {
+    if shell.deferred {
+        return Ok(());
+    }
+    Err(
+        Failure::usage("this setting only lasts for an interactive session")
+            .cure("run it interactively: crm, then history"),
+    )
+}
+
+fn time_s(text: &str) -> Result<i64, Failure> {
+    let now = DateTime::from_epoch(clock::wall_s());
+    let date = DateTime::parse(text, now);
+    date.map(DateTime::epoch_s).map_err(|_| {
+        Failure::usage(format!("{text:?} is not a valid date and time"))
+            .cure("write for example \"2026-11-27 10:00:00Z\"")
+    })
+}
+
+fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
+    let Some(pattern) = pattern.filter(|word| *word != "show") else {
+        let lines: Vec<String> = shell.past.without.iter().map(ToString::to_string).collect();
+        return match lines.as_slice() {
+            [] => shell.say("nothing is excluded"),
+            lines => shell.say(&lines.join("\n")),
+        };
+    };
+    prompted(shell)?;
+    if pattern == "clear" {
+        shell.past.without.clear();
+        return Ok(());
+    }
+    let pattern = Regex::new(pattern).map_err(|error| {
+        Failure::usage(format!(
+            "{pattern:?} is not a valid regular expression: {error}"
+        ))
+    })?;
+    shell.past.without.push(pattern);
+    Ok(())
+}
+
+/// Returns the start time of a transition.
+pub(super) fn time_of(input: &str) -> Result<i64, Failure> {
+    read(input).map(|kept| kept.time_s)
+}
+
+// Released library paths.
+#[doc(hidden)]
+pub use crate::cli::shell::View;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_graph_arguments_like_crmsh() {
+        let of = |text: &str| {
+            let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
+            Form::of(&words).map(|(form, file)| (form, file.map(str::to_owned)))
+        };
+        let file = |name: &str| Some(name.to_owned());
+        assert_eq!(of(""), Ok((Form::Svg, None)));
+        assert_eq!(of("plan.svg"), Ok((Form::Svg, file("plan.svg"))));
+        assert_eq!(of("dot"), Ok((Form::Dot, None)));
+        assert_eq!(of("dot p.dot dot"), Ok((Form::Dot, file("p.dot"))));
+        assert_eq!(of("dot p.svg svg"), Ok((Form::Svg, file("p.svg"))));
+        let cure = of("dot p.png png").expect_err("no picture").to_string();
+        assert!(cure.contains("png"), "{cure}");
+    }
+}

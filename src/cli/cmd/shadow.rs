@@ -1,0 +1,264 @@
+//! `crm cib new`, `use`, `commit` and related commands: shadow CIBs, which the shell edits until
+//! one is committed.
+
+use std::{ffi::OsStr, fs, path::Path};
+
+use crate::{
+    cib::{Cib, SCHEMA},
+    cli::{
+        access::{self, behind_shadow, reach},
+        admin::{
+            shadow::{self, checked},
+            transition_archive,
+        },
+        failure::Failure,
+        scheduler_inputs,
+        shell::Shell,
+        show::changes::lines_changed,
+    },
+    rpc::Paths,
+    terms::CrmExit,
+    xml::{Element, Limits, write},
+};
+
+/// crmsh's name for the live CIB.
+const LIVE: &str = "live";
+
+/// Creates a shadow CIB, empty or copied from the live CIB, and switches to it.
+pub(crate) fn new(shell: &mut Shell, name: &str, words: &[String]) -> Result<(), Failure> {
+    let mut empty = false;
+    for word in words {
+        match word.as_str() {
+            "empty" => empty = true,
+            "force" | "withstatus" => {}
+            other => {
+                return Err(Failure::usage(format!("{other:?} is not expected"))
+                    .cure("crm cib new NAME [empty] [force]"));
+            }
+        }
+    }
+    let force = shell.force || words.iter().any(|word| word == "force");
+    checked(name)?;
+    if empty {
+        shadow::create_empty(name, None, force)?;
+    } else {
+        shadow::create(&mut *behind_shadow(), name, force)?;
+    }
+    begin(shell, name)?;
+    shell.say(&format!("{name}: shadow CIB created"))
+}
+
+/// Switches to a shadow CIB or back to the live CIB.
+pub(crate) fn enter(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
+    let name = name.unwrap_or(LIVE);
+    if name != LIVE && !access::shadow_file(OsStr::new(name)).exists() {
+        return Err(no_copy(name));
+    }
+    if !shell.deferred {
+        return Err(
+            Failure::usage("this setting only lasts for an interactive session").cure(format!(
+                "at a prompt: crm, then cib use {name}; for one command: CIB_shadow={name} crm ..."
+            )),
+        );
+    }
+    if name != LIVE {
+        return begin(shell, name);
+    }
+    leaving(shell)?;
+    shell.access = access::behind_shadow();
+    shell.copy = None;
+    Ok(())
+}
+
+/// Switches an interactive or batch session to the shadow CIB.
+fn begin(shell: &mut Shell, name: &str) -> Result<(), Failure> {
+    if shell.deferred {
+        leaving(shell)?;
+        shell.access = reach(access::shadow_file(OsStr::new(name)).to_str());
+        shell.copy = Some(name.to_owned());
+    }
+    Ok(())
+}
+
+/// Rejects switching while there are uncommitted changes, which belong to the current CIB.
+fn leaving(shell: &mut Shell) -> Result<(), Failure> {
+    if shell
+        .session
+        .as_ref()
+        .is_some_and(|session| session.is_changed())
+    {
+        return Err(
+            Failure::new(CrmExit::EXISTS, "there are changes that are not committed")
+                .cure("configure commit, or configure refresh to drop them"),
+        );
+    }
+    shell.session = None;
+    Ok(())
+}
+
+fn no_copy(name: &str) -> Failure {
+    Failure::new(CrmExit::NO_SUCH, format!("there is no shadow CIB {name:?}"))
+        .cure("crm cib list lists them; crm cib new NAME creates one")
+}
+
+/// Returns the named shadow CIB, or else the active one.
+fn meant(shell: &Shell, name: Option<&str>) -> Result<String, Failure> {
+    let active = || access::active_shadow().map(|name| name.to_string_lossy().into_owned());
+    name.map(str::to_owned)
+        .or_else(|| shell.copy.clone())
+        .or_else(active)
+        .ok_or_else(|| Failure::usage("no shadow CIB specified").cure("crm cib list lists them"))
+}
+
+/// Replaces the cluster's configuration with that of a shadow CIB.
+pub(crate) fn commit(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
+    let name = meant(shell, name)?;
+    if !access::shadow_file(OsStr::new(&name)).exists() {
+        return Err(no_copy(&name));
+    }
+    checked(&name)?;
+    shadow::commit(&mut *behind_shadow(), &name, false)?;
+    shell.say(&format!("{name}: committed to the cluster"))
+}
+
+/// Resets a shadow CIB to the live CIB.
+pub(crate) fn reset(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
+    let name = meant(shell, name)?;
+    checked(&name)?;
+    shadow::renew(&mut *behind_shadow(), &name)?;
+    shell.say(&format!("{name}: reset to the live CIB"))
+}
+
+/// Deletes shadow CIBs.
+pub(crate) fn delete(shell: &mut Shell, names: &[String]) -> Result<(), Failure> {
+    for name in names {
+        if shell.copy.as_deref() == Some(name) {
+            return Err(Failure::new(CrmExit::UNSAFE, format!("{name} is in use"))
+                .cure("cib use live first"));
+        }
+        let file = access::shadow_file(OsStr::new(name));
+        if !file.exists() {
+            return Err(no_copy(name));
+        }
+        fs::remove_file(&file).map_err(|error| {
+            let failure = Failure::from(error);
+            Failure::new(
+                failure.exit,
+                format!("failed to remove {}: {failure}", file.display()),
+            )
+        })?;
+    }
+    Ok(())
+}
+
+/// Lists the shadow CIBs, marking the active one with an asterisk.
+pub(crate) fn list(shell: &mut Shell) -> Result<(), Failure> {
+    let any = access::shadow_file(OsStr::new("x"));
+    let folder = any.parent().unwrap_or(Path::new("."));
+    let mut names: Vec<String> = fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|entry| {
+            Some(
+                entry
+                    .file_name()
+                    .to_str()?
+                    .strip_prefix("shadow.")?
+                    .to_owned(),
+            )
+        })
+        .collect();
+    names.sort();
+    let line = |name: &String| match shell.copy.as_deref() == Some(name) {
+        true => format!("{name} *"),
+        false => name.clone(),
+    };
+    let lines: Vec<String> = names.iter().map(line).collect();
+    match lines.is_empty() {
+        true => Ok(()),
+        false => shell.say(&lines.join("\n")),
+    }
+}
+
+/// Shows the difference between the live CIB and the active shadow CIB.
+pub(crate) fn diff(shell: &mut Shell, xml: bool) -> Result<(), Failure> {
+    let name = meant(shell, None)?;
+    let file = access::shadow_file(OsStr::new(&name));
+    let copy = read(&file)?;
+    let live = behind_shadow().cib()?;
+    let empty = Element::new("configuration");
+    let (old, new) = (
+        live.configuration().unwrap_or(&empty),
+        copy.configuration().unwrap_or(&empty),
+    );
+    if xml && old != new {
+        return super::cib::as_patch(shell, old.clone(), new.clone());
+    }
+    shell.say(&lines_changed(old, new))
+}
+
+fn read(file: &Path) -> Result<Cib, Failure> {
+    let failed = |text: String| {
+        Failure::new(
+            CrmExit::NO_INPUT,
+            format!("failed to read {}: {text}", file.display()),
+        )
+    };
+    let mut text = fs::read(file).map_err(|error| failed(error.to_string()))?;
+    if file.extension().is_some_and(|end| end == "bz2") {
+        text = scheduler_inputs::unpack(&text).map_err(|error| failed(error.to_string()))?;
+    }
+    Cib::parse(&text, &Limits::STORED).map_err(|error| failed(error.to_string()))
+}
+
+/// Creates a shadow CIB from a saved scheduler input or any CIB file.
+pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Result<(), Failure> {
+    let of_number = scheduler_inputs::Name::parse(input).filter(|_| !input.contains('/'));
+    let file = match of_number {
+        Some(number) => scheduler_inputs::file(&Paths::from_env().data, number),
+        None => input.into(),
+    };
+    // `host2:7` refers to a transition saved on another node.
+    let other = input
+        .split_once(':')
+        .filter(|_| !input.contains('/') && !file.exists());
+    let other =
+        other.and_then(|(node, number)| Some((node, scheduler_inputs::Name::parse(number)?)));
+    let cib = match other {
+        Some((node, name)) => {
+            Cib::new(transition_archive::fetch(&mut *access::daemon(), node, name)?.cib)
+        }
+        None => read(&file)?,
+    };
+    let own = of_number.map_or_else(
+        || {
+            let stem = Path::new(input).file_stem().unwrap_or_default();
+            stem.to_string_lossy().into_owned()
+        },
+        |number| number.to_string(),
+    );
+    let name = name.unwrap_or(&own);
+    if name.is_empty() || name.contains('/') || name == LIVE {
+        return Err(Failure::usage(format!(
+            "{name:?} is not a valid name for a shadow CIB"
+        )));
+    }
+    let copy = access::shadow_file(OsStr::new(name));
+    if copy.exists() && !shell.force {
+        return Err(Failure::new(
+            CrmExit::EXISTS,
+            format!("shadow CIB {name:?} already exists"),
+        )
+        .cure("crm -F replaces it; or give another name after the input"));
+    }
+    let mut root = cib.into_root();
+    // Drop the saved evaluation time, so that the copy behaves like any other configuration.
+    root.unset("execution-date");
+    if !root.has("validate-with") {
+        root.set("validate-with", SCHEMA);
+    }
+    access::store(&copy, &write::pretty(&root))?;
+    begin(shell, name)?;
+    shell.say(&format!("{name}: copy of {}", file.display()))
+}

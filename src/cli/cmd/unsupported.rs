@@ -1,0 +1,142 @@
+//! crmsh commands that are unsupported or have a different equivalent. Each returns an error that
+//! names the alternative.
+
+use crate::{
+    cli::{admin::membership::Ring, failure::Failure, shell::Shell, show::quorum},
+    terms::CrmExit,
+};
+
+/// Each command, why it is unsupported, and the alternative.
+const ANSWERS: &[(&str, &str, &str)] = &[
+    (
+        "assist",
+        "configuration templates are not supported",
+        "crm configure rsc_template creates a template for primitives; crm configure colocation \
+         with a negative score keeps resources apart",
+    ),
+    (
+        "cibstatus",
+        "editing the cluster status is not supported",
+        "systole simulate injects events into a copy: -u, -d, -f NODE, -i and -F for operations, \
+         -q for quorum, -g and -r for tickets",
+    ),
+    (
+        "corosync",
+        "Corosync is not used: nodes communicate directly",
+        "crm cluster status shows members and paths; crm cluster set-address, role, join and remove change them",
+    ),
+    (
+        "options",
+        "the shell stores no preferences",
+        "EDITOR selects the editor, NO_COLOR disables colours, -w waits, -F forces, --json gives \
+         machine-readable output",
+    ),
+    (
+        "script",
+        "running scripts on other nodes is not supported",
+        "crm -f FILE runs a file of commands; crm apply -f FILE replaces the configuration with a \
+         file",
+    ),
+    (
+        "template",
+        "configuration templates are not supported",
+        "crm configure load update FILE loads a configuration; see cib-examples for starting \
+         points",
+    ),
+    (
+        "cluster start",
+        "the daemon is managed by systemd",
+        "systemctl start systole",
+    ),
+    (
+        "cluster restart",
+        "the daemon is managed by systemd",
+        "systemctl reload systole restarts the daemon without stopping resources",
+    ),
+    (
+        "cluster enable",
+        "the daemon is managed by systemd",
+        "systemctl enable systole",
+    ),
+    (
+        "cluster disable",
+        "the daemon is managed by systemd",
+        "systemctl disable systole",
+    ),
+    (
+        "cluster copy",
+        "copying files between nodes is not supported",
+        "use scp; the cluster configuration is already replicated to all nodes",
+    ),
+    (
+        "cluster diff",
+        "comparing files between nodes is not supported",
+        "crm doctor reports relevant differences between nodes",
+    ),
+    (
+        "cluster run",
+        "running commands on other nodes is not supported",
+        "ssh",
+    ),
+    (
+        "cluster rename",
+        "nothing depends on the cluster name",
+        "crm configure property cluster-name=NAME",
+    ),
+    (
+        "cluster crash_test",
+        "fault injection uses other commands",
+        "crm drill --node NODE --really, or systole lab chaos in local network namespaces",
+    ),
+    (
+        "cluster geo",
+        "geo clusters require your own booth setup",
+        "use crm configure rsc_ticket and crm site ticket with it",
+    ),
+    (
+        "configure rsctest",
+        "resources are tested individually on the local node",
+        "crm maintenance action RESOURCE monitor, crm ra validate AGENT NAME=VALUE, or crm configure simulate",
+    ),
+    (
+        "configure user",
+        "user permissions use the ACL syntax of newer schemas",
+        "crm configure acl_target USER ROLE",
+    ),
+    (
+        "history refresh",
+        "transitions are always read from this node's disk, so there is nothing to refresh",
+        "crm report collects the files for a period; systole simulate and crm history show read a \
+         saved input by its path",
+    ),
+];
+
+/// Returns an error that names the alternative to `word`.
+pub(crate) fn answer(shell: &mut Shell, word: &str, rest: &[String]) -> Result<(), Failure> {
+    // `corosync status` is supported, because clients query it.
+    if word == "corosync" && rest.first().is_some_and(|word| word == "status") {
+        let ring = Ring::read(&mut *shell.access)?;
+        shell.say(&quorum::status(&ring, &quorum::Style::default()))?;
+        return quorum::result(&ring);
+    }
+    let found = ANSWERS.iter().find(|(known, ..)| *known == word);
+    let (text, cure) = found.map_or(("not supported", "help"), |(_, text, cure)| (*text, *cure));
+    let said = Failure::new(CrmExit::UNIMPLEMENTED, format!("crm {word}: {text}"));
+    Err(said.cure(cure))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ANSWERS;
+
+    #[test]
+    fn every_unsupported_command_names_an_alternative() {
+        for (word, text, cure) in ANSWERS {
+            assert!(
+                !word.is_empty() && !text.is_empty() && !cure.is_empty(),
+                "{word}"
+            );
+            assert!(!text.ends_with('.') && !cure.ends_with('.'), "{word}");
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Tracks reported differences, so that each is reported once when it appears and once when it is
+//! resolved. Only current differences are stored, so memory is bounded by the size of the CIB.
+
+use std::collections::BTreeMap;
+
+use super::decision::{Difference, names};
+
+/// The current differences.
+#[derive(Debug, Default)]
+pub(crate) struct Memory {
+    known: BTreeMap<String, Difference>,
+}
+
+/// The changes since the last comparison.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct News {
+    /// New or changed differences.
+    pub(crate) new: Vec<Difference>,
+    /// Names whose differences are resolved.
+    pub(crate) gone: Vec<String>,
+}
+
+impl Memory {
+    /// Stores the current differences and returns what changed.
+    pub(crate) fn learn(&mut self, now: Vec<Difference>) -> News {
+        let there = names(&now);
+        let gone = self
+            .known
+            .keys()
+            .filter(|name| !there.contains(name.as_str()));
+        let gone = gone.cloned().collect();
+        let is_new = |it: &&Difference| self.known.get(&it.about) != Some(it);
+        let new = now.iter().filter(is_new).cloned().collect();
+        self.known = now.into_iter().map(|it| (it.about.clone(), it)).collect();
+        News { new, gone }
+    }
+
+    /// Returns the number of current differences.
+    pub(crate) fn count(&self) -> usize {
+        self.known.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn about(name: &str, theirs: &str) -> Difference {
+        Difference {
+            about: name.to_owned(),
+            theirs: vec![theirs.to_owned()],
+            ours: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn reports_difference_when_it_appears_and_resolves() {
+        let mut memory = Memory::default();
+        let first = memory.learn(vec![about("a", "1"), about("b", "1")]);
+        assert_eq!((first.new.len(), first.gone.len()), (2, 0));
+        assert_eq!(
+            memory.learn(vec![about("a", "1"), about("b", "1")]),
+            News::default()
+        );
+        let other = memory.learn(vec![about("b", "2")]);
+        assert_eq!(other.new, [about("b", "2")]);
+        assert_eq!(other.gone, ["a"]);
+        assert_eq!(memory.count(), 1);
+        assert_eq!(memory.learn(Vec::new()).gone, ["b"]);
+    }
+}

@@ -1,0 +1,131 @@
+//! Preserves the original XML of objects that an edit does not change: spelling, order of children
+//! and position. Showing a configuration and loading it back is therefore a no-op, however it was
+//! first written.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::xml::{Element, Node};
+
+use super::is_resource;
+use crate::language::equivalence;
+
+/// Restores the elements of `new` that are semantically equal to those in `old`. Returns whether
+/// any were restored. Explicitly written ids are significant.
+pub(super) fn keep(new: &mut Element, old: &Element, written: &BTreeSet<String>) -> bool {
+    if new == old {
+        return false;
+    }
+    let mut named = equivalence::referenced(old);
+    named.extend(equivalence::referenced(new));
+    named.extend(written.iter().cloned());
+    let mut any = false;
+    for section in new.children_mut() {
+        let former = old.children().find(|former| former.is(section.tag()));
+        let Some(former) = former.filter(|former| *former != section) else {
+            continue;
+        };
+        any |= if section.is("fencing-topology") {
+            let levels = |section: &Element| {
+                let mut levels: Vec<String> = section
+                    .children()
+                    .map(|level| equivalence::meaning(level, &named))
+                    .collect();
+                levels.sort_unstable();
+                levels
+            };
+            let is_same = levels(section) == levels(former);
+            if is_same {
+                *section = former.clone();
+            }
+            is_same
+        } else {
+            keep_children(section, former, &named)
+        };
+    }
+    any
+}
+
+fn keep_children(parent: &mut Element, old: &Element, named: &BTreeSet<String>) -> bool {
+    let formers: BTreeMap<(&str, &str), &Element> = old
+        .children()
+        .map(|former| (identity(former), former))
+        .collect();
+    let mut any = false;
+    for child in parent.children_mut() {
+        let former = formers.get(&identity(child)).copied();
+        let Some(former) = former.filter(|former| *former != child) else {
+            continue;
+        };
+        if child.children().any(|member| is_resource(member.tag())) {
+            any |= keep_children(child, former, named);
+        }
+        if equivalence::same(child, former, named) && former != child {
+            *child = with_members(former, child);
+            any = true;
+        }
+    }
+    any
+}
+
+/// Returns the old element with its current members, which are separate objects.
+fn with_members(former: &Element, now: &Element) -> Element {
+    let mut members = now.children().filter(|child| is_resource(child.tag()));
+    let mut kept = former.clone();
+    for child in kept.children_mut().filter(|child| is_resource(child.tag())) {
+        if let Some(member) = members.next() {
+            *child = member.clone();
+        }
+    }
+    kept
+}
+
+/// Restores the order of existing objects, which breaks scheduling ties, and appends new ones.
+/// Keeps comments between objects and empty option sets, which the language cannot express.
+pub(super) fn keep_order(new: &mut Element, old: &Element) {
+    for section in new.children_mut() {
+        let former = old.children().find(|former| former.is(section.tag()));
+        let Some(former) = former.filter(|former| *former != section) else {
+            continue;
+        };
+        let mut left: Vec<Option<Node>> = std::mem::take(section.nodes_mut())
+            .into_iter()
+            .map(Some)
+            .collect();
+        let places: BTreeMap<(String, String), usize> = left
+            .iter()
+            .enumerate()
+            .filter_map(|(at, node)| {
+                let (tag, name) = identity(node.as_ref()?.as_element()?);
+                Some(((tag.to_owned(), name.to_owned()), at))
+            })
+            .collect();
+        let mut nodes = Vec::new();
+        for node in former.nodes() {
+            let Some(element) = node.as_element() else {
+                nodes.push(node.clone());
+                continue;
+            };
+            let (tag, name) = identity(element);
+            match places.get(&(tag.to_owned(), name.to_owned())) {
+                Some(at) => nodes.extend(left[*at].take()),
+                None if is_empty_list(element) => nodes.push(node.clone()),
+                None => {}
+            }
+        }
+        nodes.extend(left.into_iter().flatten());
+        *section.nodes_mut() = nodes;
+    }
+}
+
+fn is_empty_list(element: &Element) -> bool {
+    matches!(element.tag(), "cluster_property_set" | "meta_attributes") && !element.has_children()
+}
+
+/// Returns the key that matches an object across versions.
+fn identity(element: &Element) -> (&str, &str) {
+    let name = match element.tag() {
+        "node" => element.get("uname"),
+        _ => element.id(),
+    };
+    (element.tag(), name.unwrap_or_default())
+}

@@ -1,0 +1,165 @@
+//! Combines the causes recorded by the scheduler steps: for each action, those that made it
+//! required or unrunnable and still apply to the final plan.
+
+use super::actions::plan::{ActIdx, Flags, Key, Plan, Task};
+use super::causes::{ActionCause, Cause, Causes, Consequence, Contribution, Effect, Whom};
+use super::facts::Facts;
+use crate::graph::ActionId;
+use crate::terms::Score;
+
+/// Collects all causes for actions and nodes.
+pub(super) fn collect(causes: &mut Causes, facts: &Facts, plan: &Plan) {
+    causes.nodes = nodes(facts);
+    causes.actions = actions(facts, plan);
+    causes.consequences = consequences(plan);
+    let partless = plan.partless.iter().map(|(rsc, with, origin)| {
+        let id = plan.origins.get(origin.0 as usize);
+        Contribution {
+            rsc: *rsc,
+            node: None,
+            score: Score::MINUS_INFINITY,
+            cause: Cause::Partner {
+                constraint: id.cloned().unwrap_or_default(),
+                with: *with,
+            },
+        }
+    });
+    causes.scores.extend(partless);
+}
+
+/// Converts an arena index to a graph action id, which starts at 1.
+fn number(idx: ActIdx) -> ActionId {
+    ActionId(idx.0 + 1)
+}
+
+/// Describes the plan's action with this id.
+pub(super) fn whom(plan: &Plan, action: ActionId) -> Option<Whom> {
+    let at = action.0.checked_sub(1)?;
+    if at as usize >= plan.len() {
+        return None;
+    }
+    let it = plan.get(ActIdx(at));
+    Some(Whom {
+        rsc: it.rsc,
+        node: it.node,
+        task: plan.graph_task(it.cancels.unwrap_or(it.task)).clone(),
+        interval_ms: it.interval_ms(),
+    })
+}
+
+fn nodes(facts: &Facts) -> Vec<(super::NodeIdx, Score, Cause)> {
+    let mut found = Vec::new();
+    for (node, fact) in facts.nodes.enumerate() {
+        if fact.base_score == Score::ZERO {
+            continue;
+        }
+        let cause = if fact.shutdown {
+            Cause::Leaving { node }
+        } else if !fact.online {
+            Cause::NodeState("it is offline")
+        } else {
+            Cause::NodeScore
+        };
+        found.push((node, fact.base_score, cause));
+    }
+    found
+}
+
+/// Returns the causes of all actions that are required or have a reason or cause.
+fn actions(facts: &Facts, plan: &Plan) -> Vec<ActionCause> {
+    // Notes are in creation order; sort them by action so that one pass suffices.
+    let mut notes: Vec<usize> = (0..plan.notes.len()).collect();
+    notes.sort_by_key(|at| plan.notes[*at].action);
+    let mut notes = notes.into_iter().map(|at| &plan.notes[at]).peekable();
+    let mut led = vec![false; plan.len()];
+    for because in &plan.because {
+        led[because.action.0 as usize] |= because.lost == Flags::OPTIONAL;
+    }
+    let mut found = Vec::new();
+    for idx in plan.oldest_first() {
+        let it = plan.get(idx);
+        let (required, runnable) = (it.required(), it.runnable());
+        let mut causes: Vec<(Effect, Cause)> = Vec::new();
+        while let Some(note) = notes.next_if(|note| note.action == idx) {
+            let holds = match note.effect {
+                Effect::Required => required,
+                Effect::Blocked => !runnable,
+            };
+            let known =
+                |(effect, cause): &(Effect, Cause)| *effect == note.effect && *cause == note.cause;
+            if holds && !causes.iter().any(known) {
+                causes.push((note.effect, note.cause.clone()));
+            }
+        }
+        // Drop the generic "unclean" cause if a more specific one is known.
+        let vague = |(_, cause): &(Effect, Cause)| *cause == Cause::NodeState("node is unclean");
+        if causes.len() > 1 {
+            causes.retain(|it| !vague(it));
+        }
+        let explained = led[idx.0 as usize] || causes.iter().any(|it| it.0 == Effect::Required);
+        if required && !explained {
+            causes.push((Effect::Required, implied(facts, plan, idx)));
+        }
+        if required || it.reason.is_some() || !causes.is_empty() {
+            found.push(ActionCause {
+                action: number(idx),
+                required,
+                runnable,
+                reason: it.reason.clone(),
+                causes,
+            });
+        }
+    }
+    found
+}
+
+/// Derives a cause for a required action that has none recorded, usually from its resource.
+fn implied(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
+    let it = plan.get(idx);
+    match (it.rsc, it.key) {
+        (Some(rsc), Key::Notify(..)) => Cause::Meta {
+            rsc: facts.top_of(rsc),
+            name: "notify",
+        },
+        (Some(rsc), _) if matches!(it.task, Task::MIGRATE_TO | Task::MIGRATE_FROM) => Cause::Meta {
+            rsc,
+            name: "allow-migrate",
+        },
+        (Some(rsc), _) if facts.rscs[rsc].is_primitive() => Cause::Placed {
+            rsc,
+            from: plan.now.current(facts, rsc),
+            to: plan.now.rscs[rsc].assigned,
+        },
+        (Some(_), _) => Cause::Implied("the actions of its members"),
+        (None, _) if it.task == Task::MAINTENANCE => {
+            Cause::NodeState("the recorded maintenance state is out of date")
+        }
+        // These pseudo-actions exist only if the placement strategy uses capacity.
+        // rules/actions §8.1 rule 5
+        (None, _) if plan.name(it.task).starts_with("load_stopped_") => {
+            Cause::Option("placement-strategy")
+        }
+        (None, _) => Cause::Implied("an ordering point for other actions"),
+    }
+}
+
+/// Returns the effects of actions on one another, each once.
+fn consequences(plan: &Plan) -> Vec<Consequence> {
+    let mut found: Vec<Consequence> = Vec::new();
+    for because in &plan.because {
+        let it = plan.get(because.action);
+        let effect = match because.lost {
+            Flags::OPTIONAL if it.required() => Effect::Required,
+            Flags::RUNNABLE if !it.runnable() => Effect::Blocked,
+            _ => continue,
+        };
+        let id = plan.origins.get(because.origin.0 as usize);
+        found.push(Consequence {
+            action: number(because.action),
+            effect,
+            by: number(because.by),
+            constraint: id.filter(|id| !id.is_empty()).cloned(),
+        });
+    }
+    found
+}

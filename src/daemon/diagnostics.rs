@@ -1,0 +1,229 @@
+//! Collects node-local diagnostics: clock, agents, name resolution, interfaces, certificate, guard.
+
+use std::io::Read as _;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::service::Service;
+use crate::clock::{Mono, wall_ms};
+use crate::executor::agent::{Place, find};
+use crate::process::nss;
+use crate::raft::Member;
+use crate::rpc::{CheckupRequest, NodeReport};
+use crate::sbd;
+use crate::terms::AgentName;
+use crate::xml;
+
+/// A node that does not respond within this time is reported as unresponsive.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Maximum number of attempts to sample all nodes of a busy cluster at the same log index.
+const LOOKS: u32 = 5;
+
+/// Collects the reports of all members, ordered by node ID.
+pub(super) async fn all(service: &Service, request: CheckupRequest) -> Vec<NodeReport> {
+    let members = service.raft.local().members.clone();
+    let mut reports = Vec::new();
+    for member in members.values() {
+        reports.push(match member.id == service.me {
+            true => own(service, request.clone()).await,
+            false => of(service, member, &request).await,
+        });
+    }
+    if request.cib {
+        for _ in 0..LOOKS {
+            if same_moment(&reports) {
+                return reports;
+            }
+            look_again(service, &mut reports).await;
+        }
+        // The cluster is too busy for the nodes' CIBs to be compared.
+        reports.iter_mut().for_each(|report| report.cib = None);
+    }
+    reports
+}
+
+/// Whether all nodes that responded have applied the same log index.
+fn same_moment(reports: &[NodeReport]) -> bool {
+    let mut known = reports
+        .iter()
+        .filter_map(|report| Some(report.cib.as_ref()?.0));
+    let first = known.next();
+    known.all(|index| Some(index) == first)
+}
+
+async fn look_again(service: &Service, reports: &mut [NodeReport]) {
+    let request = CheckupRequest {
+        cib: true,
+        ..CheckupRequest::default()
+    };
+    let members = service.raft.local().members.clone();
+    for member in members.values() {
+        let heard =
+            |report: &&mut NodeReport| report.name == member.name.as_str() && report.cib.is_some();
+        let Some(report) = reports.iter_mut().find(heard) else {
+            continue;
+        };
+        report.cib = match member.id == service.me {
+            true => own(service, request.clone()).await.cib,
+            false => of(service, member, &request).await.cib,
+        };
+    }
+}
+
+/// Requests another member's report. Its clock is compared at the midpoint of the round trip.
+async fn of(service: &Service, member: &Member, request: &CheckupRequest) -> NodeReport {
+    let silent = |why: String| NodeReport {
+        name: member.name.to_string(),
+        silent: Some(why),
+        ..NodeReport::default()
+    };
+    // The first request may include connection setup, which distorts the clock measurement.
+    let mut report = silent("it was not queried".into());
+    for asked in [&CheckupRequest::default(), request] {
+        let (began, wall) = (Mono::now(), wall_ms());
+        let answer = service.peers.ask(member.id, asked.clone(), PATIENCE).await;
+        let round_trip_ms = Mono::now().since(began);
+        let said = match answer {
+            Ok(said) => said,
+            Err(why) => return silent(why),
+        };
+        // The short request measures the clock; the full one returns everything else.
+        let first = *asked == CheckupRequest::default();
+        let half = i64::try_from(round_trip_ms / 2).unwrap_or(0);
+        let clock = match first {
+            true => (said.time_ms - wall - half, round_trip_ms),
+            false => (report.ahead_ms, report.round_trip_ms),
+        };
+        report = NodeReport {
+            ahead_ms: clock.0,
+            round_trip_ms: clock.1,
+            ..said
+        };
+        if first && asked == request {
+            break;
+        }
+    }
+    report
+}
+
+/// Builds this node's report.
+pub(super) async fn own(service: &Service, request: CheckupRequest) -> NodeReport {
+    let guard = service
+        .feeder
+        .lock()
+        .expect("lock is not poisoned")
+        .connect();
+    let place = service.executor.place().clone();
+    let until_s = service.common.keys.facts().until_s;
+    let addresses = service.addresses.peers().borrow().clone();
+    let paths = service.peers.every_path();
+    let name = service.name.to_string();
+    let time_ms = wall_ms();
+    let disk_busy_ms = service.raft.disk_busy_ms();
+    let in_vain = service.coordinator.picture().in_vain.clone();
+    let state = service.raft.local();
+    let dog = service
+        .shared
+        .watchdog
+        .lock()
+        .expect("lock is not poisoned")
+        .clone();
+    // Reading files, resolving names and listing interfaces are blocking calls.
+    let asked = tokio::task::spawn_blocking(move || NodeReport {
+        name,
+        silent: None,
+        time_ms,
+        ahead_ms: 0,
+        round_trip_ms: 0,
+        version: env!("CARGO_PKG_VERSION").into(),
+        agents: request
+            .agents
+            .iter()
+            .map(|agent| (agent.clone(), digest(&place, agent)))
+            .collect(),
+        unresolved: request
+            .names
+            .into_iter()
+            .filter(|name| nss::addresses(name).is_err())
+            .collect(),
+        mtus: addresses
+            .iter()
+            .filter_map(|address| Some((address.to_string(), mtu(*address)?)))
+            .collect(),
+        certificate_until_s: Some(until_s),
+        paths,
+        guard,
+        disk_busy_ms,
+        disks_unread: dog
+            .as_ref()
+            .filter(|dog| !dog.disks.is_empty())
+            .and_then(|dog| dog.obeys().err()),
+        sbd_defaults: match &dog {
+            Some(dog) if !dog.disks.is_empty() => None,
+            dog => std::fs::read_to_string(sbd::DEFAULTS)
+                .or_else(|_| std::fs::read_to_string("/etc/sysconfig/sbd"))
+                .ok()
+                .and_then(|text| sbd::as_node_toml(&text, dog.is_some())),
+        },
+        disk_free_mib: free_mib(&place),
+        in_vain,
+        cib: request
+            .cib
+            .then(|| (state.index, xml::digest::on_disk(state.cib.root()))),
+    });
+    asked.await.unwrap_or_default()
+}
+
+/// Returns the free space on the file system of the node directory, in MiB.
+pub(super) fn free_mib(place: &Place) -> Option<u64> {
+    let disk = rustix::fs::statvfs(place.own_agents.parent()?).ok()?;
+    Some(disk.f_bavail.saturating_mul(disk.f_frsize) >> 20)
+}
+
+/// Returns the digest of an agent's file, if it is installed. systemd units have no digest.
+fn digest(place: &Place, agent: &str) -> Option<String> {
+    let mut parts = agent.split(':');
+    let (class, second, third) = (parts.next()?, parts.next()?, parts.next());
+    let path: PathBuf = match (class, third) {
+        ("stonith", _) => find::find_fence(place, third.unwrap_or(second)).ok()?,
+        (_, Some(kind)) => find::find(place, &AgentName::new(class, Some(second), kind)).ok()?,
+        (_, None) => find::find(place, &AgentName::new(class, None, second)).ok()?,
+    };
+    // Agents that link to this binary are identified by its version; it is too large to hash.
+    let own = std::env::current_exe().and_then(std::fs::canonicalize);
+    if own.is_ok_and(|own| std::fs::canonicalize(&path).is_ok_and(|path| path == own)) {
+        return Some(format!("systole {}", env!("CARGO_PKG_VERSION")));
+    }
+    let mut file = std::fs::File::open(path).ok()?;
+    let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
+    let mut piece = vec![0; 64 << 10];
+    loop {
+        match file.read(&mut piece).ok()? {
+            0 => break,
+            read => digest.update(&piece[..read]),
+        }
+    }
+    let digest = digest.finish();
+    let hex = digest.as_ref().iter().take(8);
+    Some(hex.map(|byte| format!("{byte:02x}")).collect())
+}
+
+/// Returns the name and MTU of the interface that has this address.
+fn mtu(address: SocketAddr) -> Option<(String, u64)> {
+    let mut all = nix::ifaddrs::getifaddrs().ok()?;
+    let has = |storage: &nix::sys::socket::SockaddrStorage| {
+        let v4 = storage
+            .as_sockaddr_in()
+            .map(|it| std::net::IpAddr::from(it.ip()));
+        let v6 = storage
+            .as_sockaddr_in6()
+            .map(|it| std::net::IpAddr::from(it.ip()));
+        v4.or(v6) == Some(address.ip())
+    };
+    let found = all.find(|it| it.address.as_ref().is_some_and(has))?;
+    let name = found.interface_name;
+    let text = std::fs::read_to_string(format!("/sys/class/net/{name}/mtu")).ok()?;
+    Some((name, text.trim().parse().ok()?))
+}

@@ -1,0 +1,311 @@
+//! Polls this node's SBD slots with one thread per disk, so that a hung disk blocks neither the
+//! other disks nor the watchdog keepalives.
+
+use std::io::{self, Read, Write};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Duration;
+
+use super::sbd_state::{Answer, Found, Look, answer};
+use crate::clock::Mono;
+use crate::files;
+use crate::sbd::{self, Disk, Error, Message};
+
+/// The SBD slots that a node polls for poison pills.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Slots {
+    /// The shared disks; empty if the node has none.
+    pub devices: Vec<PathBuf>,
+    /// The node name in the slots.
+    pub node: String,
+    /// Directory with a marker file for each disk that has been read since boot.
+    pub marks: PathBuf,
+}
+
+/// Delay before a failed disk is retried.
+const AGAIN: Duration = Duration::from_secs(1);
+/// A random ID that the kernel generates at each boot.
+const BOOT: &str = "/proc/sys/kernel/random/boot_id";
+
+/// Receives the results of the polling threads.
+pub(super) struct Watchers {
+    looks: Receiver<Look>,
+    bell: UnixStream,
+}
+
+impl Watchers {
+    pub(super) fn start(slots: &Slots) -> io::Result<Self> {
+        let (tell, looks) = channel();
+        let (bell, ring) = UnixStream::pair()?;
+        bell.set_nonblocking(true)?;
+        ring.set_nonblocking(true)?;
+        for (disk, path) in slots.devices.iter().enumerate() {
+            let watcher = Watcher {
+                disk,
+                path: path.clone(),
+                slots: slots.clone(),
+                tell: tell.clone(),
+                ring: ring.try_clone()?,
+            };
+            let name = format!("slot-{disk}");
+            std::thread::Builder::new()
+                .name(name)
+                .spawn(move || watcher.run())?;
+        }
+        Ok(Self { looks, bell })
+    }
+
+    /// Returns a descriptor that becomes readable when a poison pill arrives.
+    pub(super) fn bell(&self) -> BorrowedFd<'_> {
+        self.bell.as_fd()
+    }
+
+    pub(super) fn looks(&mut self) -> impl Iterator<Item = Look> {
+        // Drain the wake-up socket, which may be empty.
+        let _ = self.bell.read(&mut [0; 64]);
+        self.looks.try_iter()
+    }
+}
+
+/// Whether an earlier guard has read one of the slots since boot.
+pub(super) fn were_read(slots: &Slots) -> bool {
+    let marks = std::fs::read_dir(&slots.marks)
+        .into_iter()
+        .flatten()
+        .flatten();
+    let mut marks = marks.filter(|mark| mark.file_name().to_string_lossy().starts_with(MARK));
+    !slots.devices.is_empty() && marks.any(|mark| is_of_this_boot(&mark.path()))
+}
+
+/// The watchdog timeout in the disks' headers, capped at half their `msgwait`; 0 if none is read.
+pub(super) fn watchdog_ms(slots: &Slots) -> u64 {
+    // Short, because the watchdog of a previous guard may still be counting down.
+    let headers = sbd::read_headers(&slots.devices, Duration::from_secs(1));
+    let timeouts = headers.iter().flatten();
+    let timeouts = timeouts.map(|header| header.watchdog_s.min(header.msgwait_s / 2));
+    u64::from(timeouts.min().unwrap_or(0)) * 1_000
+}
+
+/// File name prefix of the markers, followed by the disk's UUID.
+const MARK: &str = "sbd-";
+
+fn is_of_this_boot(mark: &Path) -> bool {
+    let read = |path: &Path| std::fs::read_to_string(path).ok();
+    read(mark).is_some_and(|boot| Some(boot) == read(Path::new(BOOT)))
+}
+
+struct Watcher {
+    disk: usize,
+    path: PathBuf,
+    slots: Slots,
+    tell: Sender<Look>,
+    ring: UnixStream,
+}
+
+impl Watcher {
+    /// Runs until the guard exits.
+    fn run(mut self) {
+        let mut said = None;
+        loop {
+            let Err(e) = self.watch(&mut said);
+            let why = e.to_string();
+            if said.as_ref() != Some(&why) {
+                tracing::error!("failed to read this node's SBD slot: {why}");
+                said = Some(why.clone());
+            }
+            self.say(Mono::now(), Err(why));
+            std::thread::sleep(AGAIN);
+        }
+    }
+
+    /// Polls the slot until an error occurs.
+    fn watch(&mut self, said: &mut Option<String>) -> Result<std::convert::Infallible, Error> {
+        let node = self.slots.node.clone();
+        let mut disk = Disk::open(&self.path, true)?;
+        let slot = disk.slot_of(&node)?;
+        let uuid = disk.header.uuid;
+        let mark = self
+            .slots
+            .marks
+            .join(format!("{MARK}{}", uuid.unwrap_or_default()));
+        let mut is_marked = is_of_this_boot(&mark);
+        let pause_ms = u64::from(disk.header.loop_s.max(1)) * 500;
+        tracing::info!(
+            "watching SBD slot {slot} of {} for node {node}",
+            self.path.display()
+        );
+        *said = None;
+        loop {
+            let began = Mono::now();
+            let end = match answer(&disk.orders(slot, &node)?, !is_marked) {
+                Answer::Nothing => None,
+                Answer::Clear(why) => {
+                    tracing::warn!("SBD slot on {}: {why}", self.path.display());
+                    disk.order(slot, Message::Clear, &node)?;
+                    None
+                }
+                Answer::Obey(end) => Some(end),
+            };
+            if !is_marked {
+                is_marked = true;
+                let marked = std::fs::read(BOOT).and_then(|boot| files::replace(&mark, &boot));
+                if let Err(e) = marked {
+                    tracing::warn!("{}: {e}", mark.display());
+                }
+            }
+            let found = Found {
+                uuid,
+                msgwait_ms: u64::from(disk.header.msgwait_s) * 1_000,
+                pause_ms,
+                end,
+            };
+            self.say(began, Ok(found));
+            std::thread::sleep(Duration::from_millis(pause_ms));
+        }
+    }
+
+    fn say(&mut self, began: Mono, found: Result<Found, String>) {
+        let is_urgent = found.as_ref().is_ok_and(|found| found.end.is_some());
+        let disk = self.disk;
+        // The receiver is gone only when the process is exiting.
+        let _ = self.tell.send(Look { disk, began, found });
+        if is_urgent {
+            // If the socket is full, a wake-up is already pending.
+            let _ = self.ring.write(&[1]);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::watchdog::Watchdog;
+    use super::super::{Feeder, Lease, Wanted, run, socket_of};
+    use super::*;
+    use crate::sbd::Header;
+
+    fn until(what: &str, mut so: impl FnMut() -> bool) {
+        for _ in 0..2_000 {
+            if so() {
+                return;
+            }
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        panic!("{what} did not happen within 10 s");
+    }
+
+    /// Sets up a node with files as its watchdog and shared disk. Its guard never exits, so the
+    /// thread is leaked.
+    fn guarded(dir: &Path) -> (Wanted, Disk) {
+        let path = dir.join("disk");
+        std::fs::write(&path, vec![0; 1 << 20]).expect("ours");
+        let header = Header {
+            uuid: Some(uuid::Uuid::from_u128(7)),
+            slots: 3,
+            watchdog_s: 1,
+            loop_s: 1,
+            msgwait_s: 2,
+            ..Header::default()
+        };
+        Disk::create(&path, header).expect("ours");
+        let disk = Disk::open(&path, true).expect("it was made");
+        let wanted = Wanted {
+            device: dir.join("dog"),
+            timeout_ms: 1_000,
+            slots: Slots {
+                devices: vec![path],
+                node: "h1".into(),
+                marks: dir.into(),
+            },
+        };
+        (wanted, disk)
+    }
+
+    fn start(dir: &Path, wanted: &Wanted) -> Feeder {
+        let (socket, wanted) = (socket_of(dir), wanted.clone());
+        std::thread::spawn(move || run(&socket, Some(&wanted), |_| true));
+        let mut feeder = Feeder::of(0, dir);
+        until("the guard's answer", || feeder.connect());
+        feeder
+    }
+
+    fn obeys(feeder: &Feeder) -> bool {
+        feeder.watchdog().is_some_and(|dog| dog.obeys().is_ok())
+    }
+
+    #[test]
+    fn poison_pill_fences_the_node_unless_it_predates_the_boot() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let (wanted, mut disk) = guarded(dir.path());
+        let slot = disk.slot_of("h1").expect("there is room");
+        disk.order(slot, Message::Reset, "h2").expect("ours");
+        let feeder = start(dir.path(), &wanted);
+        until("an empty slot", || {
+            disk.orders(slot, "h1").expect("it is there").message == Ok(Message::Clear)
+        });
+        until("its word that it obeys", || obeys(&feeder));
+        let dog = || std::fs::read_to_string(&wanted.device).expect("it is there");
+        assert!(dog().starts_with("timeout_ms=1000 "), "{}", dog());
+        disk.order(slot, Message::Off, "h2").expect("ours");
+        until("the end", || {
+            dog().starts_with("timeout_ms=0 ") && dog().contains("Off")
+        });
+        let said = dog();
+        std::thread::sleep(Duration::from_millis(600));
+        assert_eq!(dog(), said, "nobody feeds it any more");
+    }
+
+    #[test]
+    fn node_without_its_disk_survives_while_a_majority_hears_it() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let (wanted, _) = guarded(dir.path());
+        let mut feeder = start(dir.path(), &wanted);
+        until("its word that it obeys", || obeys(&feeder));
+        std::fs::write(&wanted.slots.devices[0], vec![0; 1 << 20]).expect("ours");
+        let fed = || std::fs::read_to_string(&wanted.device).expect("it is there");
+        let is_fed = || {
+            let before = fed();
+            std::thread::sleep(Duration::from_millis(600));
+            fed() != before
+        };
+        for _ in 0..30 {
+            let now = Mono::now();
+            let lease = Lease {
+                until: now.plus(10_000).0,
+                stop_by: now.plus(10_500).0,
+                keep: false,
+                heard: now.0,
+            };
+            feeder.lease(lease).expect("it listens");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        assert!(!obeys(&feeder), "its peers know that it reads nothing");
+        let before = fed();
+        until("food", || fed() != before || feeder.watchdog().is_none());
+        // The lease is still valid, but no majority hears from the node.
+        until("the end of food", || !is_fed());
+        assert!(!fed().contains("closed"), "{}", fed());
+    }
+
+    #[test]
+    fn the_watchdog_timeout_of_the_disk_applies_as_far_as_msgwait_allows() {
+        for (watchdog_s, msgwait_s, expected_ms) in
+            [(60, 120, 60_000), (60, 20, 10_000), (0, 2, 1_000)]
+        {
+            let dir = tempfile::tempdir().expect("temporary directory");
+            let (wanted, disk) = guarded(dir.path());
+            let header = Header {
+                watchdog_s,
+                msgwait_s,
+                ..disk.header
+            };
+            Disk::create(&wanted.slots.devices[0], header).expect("writable");
+            // A busy machine may miss the time limit for the header.
+            until("the timeout", || {
+                let mut watchdog = Watchdog::arm(&wanted, Mono::now());
+                watchdog.state(Mono::now()).timeout_ms == expected_ms
+            });
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Restarts the daemon without stopping resources, to load a new binary or changed settings.
+//! `systemctl reload systole` and package upgrades trigger it with SIGUSR2.
+//!
+//! The daemon exits as if it had crashed, which its successor is designed to handle. It first waits
+//! for running starts and stops, and transfers leadership.
+
+use std::time::Duration;
+
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::executor::driver::Handle;
+use crate::raft::Raft;
+use crate::terms::{CrmExit, Verb};
+
+/// How long to wait for running operations. Slower ones are interrupted and run again.
+const FOR_OPERATIONS: Duration = Duration::from_secs(60);
+/// How long to wait for the leadership transfer; ample if any node can take over.
+const FOR_ANOTHER_LEADER: Duration = Duration::from_secs(2);
+
+/// Waits for the signal, then exits. The service manager immediately starts a new daemon.
+pub(super) async fn when_asked(executor: Handle, raft: Option<Raft>) {
+    let Ok(mut asked) = signal(SignalKind::user_defined2()) else {
+        return;
+    };
+    asked.recv().await;
+    tracing::info!("restarting the daemon; resources keep running");
+    let quiet = async {
+        while executor
+            .picture()
+            .running
+            .iter()
+            .any(|op| op.task != Verb::Monitor)
+        {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    if tokio::time::timeout(FOR_OPERATIONS, quiet).await.is_err() {
+        tracing::warn!("timed out waiting for running operations; the restart interrupts them");
+    }
+    // The next daemon must be up before the lease ends, so it should have little to replay.
+    if let Some(raft) = &raft
+        && let Err(error) = raft.snapshot_now().await
+    {
+        tracing::warn!("failed to write a snapshot before the restart: {error}");
+    }
+    if let Some(raft) = raft
+        && raft.leadership().borrow().mine
+        && raft.local().members.len() > 1
+    {
+        let handed_over = tokio::time::timeout(FOR_ANOTHER_LEADER, raft.step_down(None)).await;
+        if !matches!(handed_over, Ok(Ok(_))) {
+            tracing::info!("no other node took over leadership before the restart");
+        }
+    }
+    std::process::exit(CrmExit::TEMPORARY.0);
+}

@@ -1,0 +1,357 @@
+//! Steps a node's state machines and performs their effects. They are connected by the production
+//! node state machine; the simulated world replaces the daemon's tokio loop. Retried requests are
+//! in `writes`.
+
+use super::node::{Waiter, index};
+use super::world::{Ends, Net, Word, World};
+use crate::cib::{self, Command};
+use crate::coordinator::{self, Peer};
+use crate::daemon::guard;
+use crate::executor;
+use crate::fencer;
+use crate::node::{self, Event, devices, two_node};
+use crate::policy;
+use crate::presence;
+use crate::raft::TwoNodePhase;
+use crate::seeded::{Bug, seeded};
+use crate::terms::{ExecStatus, OcfExit, Verb};
+
+impl World {
+    /// Steps the node state machine with one event and performs its effects.
+    pub(super) fn brain(&mut self, n: usize, event: Event) {
+        let node = &self.nodes[n];
+        let mono = node.mono(self.now);
+        let two_node = node.two_node.as_ref();
+        let now = node::Now {
+            mono,
+            wall_s: self.wall_s(),
+            utc_offset_s: 0,
+            cib: node.state.clone(),
+            index: node.applied as u64,
+            presence: node.presence.view(mono),
+            two_node: two_node
+                .map(|two| two.phase())
+                .filter(|phase| *phase != TwoNodePhase::Off),
+            lost_peer: self.lost_peer(n),
+        };
+        let mut effects = Vec::new();
+        self.nodes[n].brain.step(&now, event, &mut effects);
+        for effect in effects {
+            self.look_at_effect(n, &effect);
+            self.perform(n, effect);
+        }
+    }
+
+    fn perform(&mut self, n: usize, effect: node::Effect) {
+        use node::Effect;
+        match effect {
+            Effect::Coordinator(event) => self.coordinator(n, event),
+            Effect::Executor(event) => self.executor(n, event),
+            Effect::Fencer(event) => self.fencer(n, event),
+            Effect::Presence(event) => self.presence(n, event),
+            Effect::Guard(lease) => {
+                let mono = self.nodes[n].mono(self.now);
+                let _ = self.nodes[n].watch.hear(mono, guard::Word::Lease(lease));
+            }
+            Effect::StopPlan(plan, rules) => self.set_stop_plan(n, &plan, rules),
+            Effect::TakeOrders(taken) => self.nodes[n].takes_orders = taken,
+            Effect::Life(id, Some(life)) => drop(self.nodes[n].lives.insert(id, life)),
+            Effect::Life(id, None) => drop(self.nodes[n].lives.remove(&id)),
+            Effect::Order {
+                to, term, command, ..
+            } => self.order(n, to, term, command),
+            Effect::NotDone { key, why, alone } => self.will_not_be_done(n, key, why, alone),
+            Effect::Write(id, term, command) => {
+                self.write(n, command, term, Waiter::Coordinator(id));
+            }
+            Effect::Record(life, reports) => self.record(n, life, reports),
+            Effect::Abandon => self.abandon(n),
+            Effect::CatchUp(term) => {
+                let after = 1 + self.below(4);
+                self.tell(n, after, Word::Brain(Event::CaughtUp(term)));
+            }
+            Effect::PeerFenced(number, result, human) => {
+                self.peer_fenced(n, number, result, human);
+            }
+            Effect::Say(_, text) => self.trace(format_args!("{} says {text}", n + 1)),
+            Effect::MayLeave => self.tell(n, 0, Word::Ends(Ends::Left)),
+            // The simulation has no graceful shutdown requests, remote nodes, attribute managers,
+            // alerts or tools. A leader that cannot hand over fences itself; two-node mode keeps
+            // its own timeout here.
+            Effect::Dismiss(..)
+            | Effect::HandOver
+            | Effect::LossTimeout(_)
+            | Effect::TermForRemotes(_)
+            | Effect::OrderRemote(..)
+            | Effect::Attributes(_)
+            | Effect::WriteAttributes(..)
+            | Effect::Overlay(_)
+            | Effect::Configured(_)
+            | Effect::Shown(_) => {}
+        }
+    }
+
+    /// Passes an input of the node state machine to the invariant checks.
+    pub(super) fn look_at(&mut self, n: usize, event: &Event) {
+        match event {
+            Event::Reports(reports) => {
+                for report in reports {
+                    self.reported(n, report);
+                }
+            }
+            Event::Fenced(request, outcome)
+                if outcome.result.is_ok()
+                    && request.action.kills()
+                    && two_node::ended(request, outcome).is_none() =>
+            {
+                self.told_dead(n, &request.target);
+            }
+            _ => {}
+        }
+    }
+
+    /// Passes an effect of the node state machine to the invariant checks.
+    fn look_at_effect(&mut self, n: usize, effect: &node::Effect) {
+        use node::Effect;
+        match effect {
+            Effect::Coordinator(coordinator::Event::Authority(authority, _)) => {
+                self.trace(format_args!("{} {authority:?}", n + 1));
+                self.forgets_deaths(n);
+            }
+            Effect::Coordinator(coordinator::Event::Peer(id, Peer::Alive { incarnation })) => {
+                self.heard_life(n, index(*id), *incarnation);
+            }
+            Effect::Executor(executor::Event::Alone) => self.nodes[n].alone_since = self.now,
+            Effect::Executor(executor::Event::Command(command)) => self.ordered(n, n, command),
+            Effect::Order { to, command, .. } => self.ordered(n, index(*to), command),
+            Effect::Fencer(fencer::Event::Command(command)) => {
+                let fencer::Command::Fence(request) = &**command else {
+                    return;
+                };
+                let (target, action) = (&request.target, &request.action);
+                self.trace(format_args!("{} fence {target} {action}", n + 1));
+                if let Some(term) = request.term.filter(|_| action.kills()) {
+                    self.fencing_ordered(term, target);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn coordinator(&mut self, n: usize, event: coordinator::Event) {
+        let (mono, wall) = (self.nodes[n].mono(self.now), self.wall_s());
+        let mut effects = Vec::new();
+        let begun = self.work_of_leader(n);
+        self.nodes[n]
+            .coordinator
+            .step(mono, wall, event, &mut effects);
+        self.work_ends(begun, |work| &mut work.coordinator_us);
+        self.nodes[n].wakes.coordinator = self.nodes[n].coordinator.wake_at(mono);
+        for effect in effects {
+            if let coordinator::Effect::Plan { plan, cib, .. } = effect {
+                let input = policy::Input {
+                    causes: false,
+                    ..policy::Input::at(wall)
+                };
+                let begun = self.work_of_leader(n);
+                let kept = &mut self.nodes[n].kept;
+                let outcome = policy::schedule_again(cib.root(), &input, kept);
+                self.work_ends(begun, |work| &mut work.policy_us);
+                self.counters.plans += 1;
+                self.check_graph(&cib, &input, &outcome.graph);
+                let planned = coordinator::Event::Planned {
+                    plan,
+                    graph: Box::new(outcome.graph),
+                };
+                // Scheduling takes longer in a large cluster.
+                let after = 2 + self.below(8) + u64::from(self.scenario.more / 10);
+                self.tell(n, after, Word::Coordinator(planned));
+                continue;
+            }
+            // Record the decision now, with the current knowledge. Events that arrive before it is
+            // executed count as later.
+            if let coordinator::Effect::Fence { target, action, .. } = &effect
+                && action.kills()
+            {
+                self.fencing_decided(n, target);
+            }
+            self.tell(n, 0, Word::Brain(Event::Coordinator(effect)));
+        }
+    }
+
+    pub(super) fn presence(&mut self, n: usize, event: presence::Event) {
+        let mono = self.nodes[n].mono(self.now);
+        let mut effects = Vec::new();
+        let begun = self.work_of_leader(n);
+        self.nodes[n].presence.step(mono, event, &mut effects);
+        self.work_ends(begun, |work| &mut work.presence_us);
+        self.nodes[n].wakes.presence = self.nodes[n].presence.wake_at(mono);
+        if self.has_takeover() {
+            let view = self.nodes[n].presence.view(mono);
+            if view.held {
+                let renewed = guard::Word::Renewed(view.until.0, view.heard.0);
+                let _ = self.nodes[n].watch.hear(mono, renewed);
+            }
+        }
+        for effect in effects {
+            match effect {
+                presence::Effect::Ask(to, renewal) => {
+                    self.send(n, index(to), Net::Renewal(renewal));
+                }
+                presence::Effect::Answer(to, grant) => self.send(n, index(to), Net::Grant(grant)),
+                presence::Effect::Question(to, question) => {
+                    self.send(n, index(to), Net::Question(question));
+                }
+                presence::Effect::Reply(to, answer) => {
+                    self.send(n, index(to), Net::Promise(answer));
+                }
+                presence::Effect::Note(note) => {
+                    // If the daemon exits before the confirmation, the write may or may not have
+                    // reached the disk.
+                    if self.below(2) == 0 {
+                        self.nodes[n].note = Some(note);
+                    }
+                    let written = self.fsync_ms();
+                    self.tell(n, written, Word::Noted(note));
+                }
+                // The failure detector has its own thread, so its effect arrives after the current
+                // step.
+                effect => self.tell(n, 0, Word::Brain(Event::Presence(effect))),
+            }
+        }
+    }
+
+    pub(super) fn signed(&self, n: usize, command: Command, client: &str) -> Command {
+        let origin = cib::Origin {
+            node: self.nodes[n].name.to_string(),
+            client: client.into(),
+            ..cib::Origin::default()
+        };
+        command.from(origin).at(self.wall_s())
+    }
+
+    pub(super) fn executor(&mut self, n: usize, event: executor::Event) {
+        let now = executor::Now {
+            mono: self.nodes[n].mono(self.now),
+            wall_s: self.wall_s(),
+        };
+        let asked = self.asked(n, &event);
+        let mut effects = Vec::new();
+        self.nodes[n].executor.step(now, event, &mut effects);
+        if let Some(asked) = asked
+            && !(effects.iter()).any(|e| matches!(e, executor::Effect::Refused(..)))
+        {
+            self.taken(asked);
+        }
+        self.nodes[n].calls = self.nodes[n].executor.last_call();
+        let mut reports = Vec::new();
+        for effect in effects {
+            use executor::Effect;
+            match effect {
+                Effect::Report(report) => reports.push(*report),
+                Effect::Run(run, call) => self.agent_begins(n, run, &call),
+                Effect::Device(run, task) => {
+                    self.tell(n, 0, Word::Fencer(devices::call(run, &task)))
+                }
+                // The simulated cluster has no remote nodes.
+                Effect::Link(run, _) => {
+                    let outcome = executor::Outcome::done(OcfExit::NOT_RUNNING.0);
+                    self.tell(n, 1, Word::Executor(executor::Event::Ended(run, outcome)));
+                }
+                Effect::Kill(run) => {
+                    if self.nodes[n].runs.remove(&run).is_some() {
+                        let mut outcome =
+                            executor::Outcome::failed(ExecStatus::Error, OcfExit::ERROR, "killed");
+                        outcome.killed = true;
+                        self.tell(n, 1, Word::Executor(executor::Event::Ended(run, outcome)));
+                    }
+                }
+                Effect::ReadMetadata(agent) => {
+                    let metadata = executor::Metadata::default();
+                    let event =
+                        executor::Event::Metadata(agent, Some(std::sync::Arc::new(metadata)));
+                    self.tell(n, 1, Word::Executor(event));
+                }
+                Effect::Refused(op, why) => {
+                    self.trace(format_args!("{} refused {op} {why}", n + 1))
+                }
+                Effect::KillGroup(rsc) => self.kill_group(n, rsc.as_str()),
+                Effect::MayRun(stop) => {
+                    let mono = self.nodes[n].mono(self.now);
+                    if !seeded(Bug::GuardNotTold) {
+                        let role =
+                            guard::Word::Promoted(stop.rsc.clone(), stop.task == Verb::Demote);
+                        let _ = self.nodes[n].watch.hear(mono, role);
+                        let word = guard::Word::MayRun(guard::StopCall::from(&stop));
+                        let _ = self.nodes[n].watch.hear(mono, word);
+                    }
+                }
+                Effect::Gone(rsc) => {
+                    let mono = self.nodes[n].mono(self.now);
+                    let _ = self.nodes[n].watch.hear(mono, guard::Word::Gone(rsc));
+                }
+            }
+        }
+        if !reports.is_empty() {
+            self.tell(n, 0, Word::Brain(Event::Reports(reports)));
+        }
+    }
+
+    pub(super) fn fencer(&mut self, n: usize, event: fencer::Event) {
+        let random = self.draw();
+        let node = &mut self.nodes[n];
+        let now = fencer::Now {
+            mono: node.mono(self.now),
+            wall_ms: 1_800_000_000_000 + self.now as i64,
+            random,
+        };
+        let mut effects = Vec::new();
+        node.fencer.step(now, event, &mut effects);
+        for effect in effects {
+            use fencer::Effect;
+            match effect {
+                Effect::Run(run, call) => self.fence_agent(n, run, &call),
+                Effect::ReadFeatures(agent) => {
+                    let actions = ["on", "off", "reboot", "monitor", "status", "metadata"];
+                    let features = fencer::Features {
+                        actions: actions.map(String::from).into(),
+                        plug: true,
+                        ..fencer::Features::default()
+                    };
+                    self.tell(
+                        n,
+                        1,
+                        Word::Fencer(fencer::Event::Features(agent, Some(features))),
+                    );
+                }
+                Effect::Send(name, message) => {
+                    let Some(to) = self.nodes.iter().position(|m| m.name == name) else {
+                        continue;
+                    };
+                    if self.reaches(n, to) {
+                        self.send(n, to, Net::Fencer(message));
+                    } else {
+                        self.tell(n, 300, Word::Fencer(fencer::Event::Unreachable(name)));
+                    }
+                }
+                Effect::Done(request, _, outcome) => {
+                    self.trace(format_args!(
+                        "{} fenced {} {outcome:?}",
+                        n + 1,
+                        request.target
+                    ));
+                    self.tell(n, 0, Word::Brain(Event::Fenced(request, outcome)));
+                }
+                Effect::DeviceDone { call, result } => {
+                    self.tell(n, 0, Word::Executor(devices::ended(call, result)));
+                }
+                Effect::Ended(record) => {
+                    self.tell(n, 0, Word::Brain(Event::FencingEnded(record)));
+                }
+                Effect::PoweredOff(name) => self.tell(n, 0, Word::Brain(Event::PoweredOff(name))),
+                Effect::Changed | Effect::Reply(..) | Effect::Kill(_) => {}
+                Effect::Panic(_) => self.power_off(n, "panic"),
+            }
+        }
+    }
+}

@@ -1,0 +1,262 @@
+//! The keeper, a helper process that freezes and thaws file systems. A process that writes to a
+//! frozen file system blocks in the kernel and cannot be killed, so a lab that exits during a
+//! freeze would hang forever. The keeper therefore runs outside the lab. It freezes a file system
+//! on request, and thaws it when the time is up or the requester is gone.
+//!
+//! ```text
+//! systole demo ---lifeline---> keeper <---one connection for each stall--- systole demo, inside
+//! ```
+
+use std::io::{self, IoSlice, IoSliceMut, Read, Write};
+use std::mem::MaybeUninit;
+use std::net::Shutdown;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
+use std::{env, fs, thread};
+
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
+    SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
+};
+
+use super::namespaces::INSIDE;
+use crate::clock::Mono;
+
+/// Value of [`INSIDE`] that selects the keeper role.
+pub(super) const KEEPER: &str = "keeper";
+/// Environment variable that holds the path of the keeper's socket.
+const SOCKET: &str = "SYSTOLE_LAB_KEEPER";
+const STOPPED: &[u8] = b"stopped";
+
+/// Timing of a disk stall.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stutter {
+    /// Duration of each freeze.
+    pub stop_ms: u64,
+    /// Time between freezes.
+    pub go_ms: u64,
+    /// Total duration.
+    pub for_ms: u64,
+}
+
+impl Stutter {
+    /// Returns a single stall of `ms` milliseconds.
+    pub fn once(ms: u64) -> Self {
+        Self {
+            stop_ms: ms,
+            go_ms: 0,
+            for_ms: ms,
+        }
+    }
+}
+
+/// Handle for the keeper process, which exits when this is dropped or this process exits for any
+/// reason.
+pub(super) struct Keeper {
+    path: PathBuf,
+    _lifeline: UnixStream,
+}
+
+impl Keeper {
+    /// Starts the keeper. Must be called outside the lab's namespaces.
+    pub(super) fn start() -> io::Result<Self> {
+        let path = env::temp_dir().join(format!("systole-lab-{}.socket", std::process::id()));
+        drop(fs::remove_file(&path)); // stale socket of an earlier process with our PID
+        let listener = UnixListener::bind(&path)?;
+        let lifeline = UnixStream::connect(&path)?;
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "re-executes this binary, not an agent"
+        )]
+        let mut keeper = Command::new("/proc/self/exe");
+        keeper
+            .args(env::args_os().skip(1))
+            .env(INSIDE, KEEPER)
+            .stdin(OwnedFd::from(listener))
+            .stdout(Stdio::null())
+            .spawn()?;
+        Ok(Self {
+            path,
+            _lifeline: lifeline,
+        })
+    }
+
+    /// Returns the environment variable and socket path by which the lab finds the keeper.
+    pub(super) fn address(&self) -> (&'static str, &Path) {
+        (SOCKET, &self.path)
+    }
+}
+
+/// An active disk stall, which lasts until its time is up or this is dropped.
+pub(super) struct Stall {
+    line: UnixStream,
+}
+
+impl Stall {
+    /// Asks the keeper to freeze the file system of `dir`. Does not wait, so several requests can
+    /// be in flight.
+    pub(super) fn ask(dir: BorrowedFd<'_>, how: Stutter) -> io::Result<Self> {
+        let path =
+            env::var_os(SOCKET).ok_or_else(|| io::Error::other("stalling disks requires root"))?;
+        let line = UnixStream::connect(path)?;
+        let words = format!("{} {} {}", how.stop_ms, how.go_ms, how.for_ms);
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+        let mut control = SendAncillaryBuffer::new(&mut space);
+        let fds = [dir];
+        control.push(SendAncillaryMessage::ScmRights(&fds));
+        let bytes = [IoSlice::new(words.as_bytes())];
+        sendmsg(&line, &bytes, &mut control, SendFlags::empty())?;
+        Ok(Self { line })
+    }
+
+    /// Waits for the first freeze to take effect.
+    pub(super) fn await_stop(&self) -> io::Result<()> {
+        let mut answer = [0; 200];
+        let length = (&self.line).read(&mut answer)?;
+        if &answer[..length] == STOPPED {
+            return Ok(());
+        }
+        let why = String::from_utf8_lossy(&answer[..length]);
+        Err(io::Error::other(format!(
+            "failed to freeze the disk: {why}"
+        )))
+    }
+
+    /// Whether the stall has ended.
+    pub(super) fn is_over(&self) -> bool {
+        let mut one = [0; 1];
+        let looked = self.line.set_nonblocking(true);
+        let read = (&self.line).read(&mut one);
+        let _ = self.line.set_nonblocking(false);
+        looked.is_ok() && matches!(read, Ok(0))
+    }
+}
+
+impl Drop for Stall {
+    /// Blocks until the disk is thawed.
+    fn drop(&mut self) {
+        let _ = self.line.shutdown(Shutdown::Write);
+        let _ = (&self.line).read_to_end(&mut Vec::new());
+    }
+}
+
+/// Main loop of the keeper. Its standard input is the listening socket.
+pub(super) fn keep() -> io::Result<()> {
+    // Start a new session, so that Ctrl-C stops the lab first and the keeper exits afterwards.
+    let _ = rustix::process::setsid();
+    let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let path = listener.local_addr()?.as_pathname().map(Path::to_owned);
+    let (mut lifeline, _) = listener.accept()?;
+    let stalls = Arc::new(RwLock::new(()));
+    let all = Arc::clone(&stalls);
+    thread::spawn(move || {
+        for line in listener.incoming().flatten() {
+            let stalls = Arc::clone(&stalls);
+            thread::spawn(move || {
+                let _one = stalls.read().unwrap_or_else(PoisonError::into_inner);
+                if let Err(e) = serve(&line) {
+                    drop((&line).write_all(e.to_string().as_bytes()));
+                }
+            });
+        }
+    });
+    let _ = lifeline.read(&mut [0; 1]);
+    let _last = all.write().unwrap_or_else(PoisonError::into_inner);
+    path.map_or(Ok(()), fs::remove_file)
+}
+
+fn serve(line: &UnixStream) -> io::Result<()> {
+    let (dir, how) = question(line)?;
+    let end = Mono::now().plus(how.for_ms);
+    let mut told = false;
+    loop {
+        freeze("--freeze", &dir)?;
+        if !told {
+            let _ = (&*line).write_all(STOPPED);
+            told = true;
+        }
+        let left_ms = end.since(Mono::now());
+        let gone = hung_up(line, how.stop_ms.min(left_ms));
+        thaw(&dir);
+        if gone || Mono::now() >= end || hung_up(line, how.go_ms) {
+            return Ok(());
+        }
+    }
+}
+
+fn question(line: &UnixStream) -> io::Result<(OwnedFd, Stutter)> {
+    let mut bytes = [0; 100];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = RecvAncillaryBuffer::new(&mut space);
+    let mut parts = [IoSliceMut::new(&mut bytes)];
+    let got = recvmsg(line, &mut parts, &mut control, RecvFlags::CMSG_CLOEXEC)?;
+    let dir = control.drain().find_map(|message| match message {
+        RecvAncillaryMessage::ScmRights(mut fds) => fds.next(),
+        _ => None,
+    });
+    let words = String::from_utf8_lossy(&bytes[..got.bytes]).into_owned();
+    let numbers: Vec<u64> = words
+        .split(' ')
+        .filter_map(|word| word.parse().ok())
+        .collect();
+    match (dir, numbers.as_slice()) {
+        (Some(dir), &[stop_ms, go_ms, for_ms]) => Ok((
+            dir,
+            Stutter {
+                stop_ms,
+                go_ms,
+                for_ms,
+            },
+        )),
+        _ => Err(io::Error::other("the request does not specify a disk")),
+    }
+}
+
+/// Waits up to `wait_ms`. Returns whether the requester disconnected or cancelled the stall.
+fn hung_up(line: &UnixStream, wait_ms: u64) -> bool {
+    let wait = Duration::from_millis(wait_ms.max(1));
+    if line.set_read_timeout(Some(wait)).is_err() {
+        return true;
+    }
+    let read = (&*line).read(&mut [0; 1]);
+    !read.is_err_and(|e| {
+        matches!(
+            e.kind(),
+            io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut
+        )
+    })
+}
+
+/// Thaws a file system, retrying until it succeeds or is not frozen, because no other process can
+/// do it.
+fn thaw(dir: &OwnedFd) {
+    while let Err(e) = freeze("--unfreeze", dir)
+        && !e.to_string().contains("Invalid argument")
+    {
+        thread::sleep(Duration::from_millis(50));
+    }
+}
+
+fn freeze(action: &str, dir: &OwnedFd) -> io::Result<()> {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the keeper has no async runtime, and fsfreeze must not time out"
+    )]
+    let mut program = Command::new("fsfreeze");
+    let output = program
+        .args([action, "/proc/self/fd/0"])
+        .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+        .stdin(dir.try_clone()?)
+        .env("LC_ALL", "C")
+        .output()
+        .map_err(|e| io::Error::other(format!("failed to run fsfreeze (util-linux): {e}")))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let why = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    Err(io::Error::other(why))
+}

@@ -1,0 +1,137 @@
+//! Enters private namespaces, so that everything the lab creates is isolated and disappears when it
+//! exits.
+//!
+//! ```text
+//! outside:  systole demo          unshares (a user namespace first, unless root), re-executes, waits
+//! inside:   systole demo          PID 1 of a PID namespace: when it exits, all other processes are killed
+//! beside:   systole demo          root only: the keeper, which freezes and thaws disks
+//! ```
+
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+use std::{env, fs, io};
+
+use nix::mount::{MsFlags, mount};
+use nix::sched::{CloneFlags, unshare};
+use rustix::process::Signal;
+
+use super::disk_freezer::{self, KEEPER, Keeper};
+
+/// Environment variable that tells a re-executed process its role.
+pub(super) const INSIDE: &str = "SYSTOLE_LAB_INSIDE";
+
+/// Whether this process is outside or inside the namespaces.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Side {
+    /// The child process did the work inside the namespaces and exited with this status.
+    Outside(u8),
+    /// This process is inside the private namespaces and should do the work.
+    Inside,
+}
+
+/// Error entering private namespaces.
+#[derive(Debug, thiserror::Error)]
+pub enum Refused {
+    /// The kernel or the system configuration denied the request.
+    #[error(
+        "failed to create private namespaces: {0}; run as root, or allow user namespaces (sysctl \
+         kernel.unprivileged_userns_clone=1, kernel.apparmor_restrict_unprivileged_userns=0, \
+         user.max_user_namespaces > 0)"
+    )]
+    Namespaces(nix::Error),
+    /// The namespaces were created, but setting them up failed.
+    #[error("failed to set up private namespaces: {0}")]
+    Furnish(#[from] io::Error),
+}
+
+/// Creates private namespaces and re-executes this program inside them; in the child, sets them up.
+/// Call this first in `main`, because creating a user namespace requires a single-threaded process.
+pub fn enclose() -> Result<Side, Refused> {
+    let part = env::var_os(INSIDE);
+    if part.as_ref().is_some_and(|part| part == KEEPER) {
+        disk_freezer::keep()?;
+        return Ok(Side::Outside(0));
+    }
+    if part.is_some() {
+        // If the outer process is killed, this process (PID 1) is killed too, and with it the whole
+        // namespace.
+        rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
+            .map_err(io::Error::from)?;
+        furnish()?;
+        return Ok(Side::Inside);
+    }
+    let spaces = CloneFlags::CLONE_NEWNS
+        | CloneFlags::CLONE_NEWNET
+        | CloneFlags::CLONE_NEWPID
+        | CloneFlags::CLONE_NEWUTS
+        | CloneFlags::CLONE_NEWIPC;
+    let root = rustix::process::geteuid().is_root();
+    let keeper = root.then(Keeper::start).transpose()?;
+    if !(root && unshare(spaces).is_ok()) {
+        let (uid, gid) = (
+            rustix::process::geteuid().as_raw(),
+            rustix::process::getegid().as_raw(),
+        );
+        unshare(spaces | CloneFlags::CLONE_NEWUSER).map_err(Refused::Namespaces)?;
+        fs::write("/proc/self/setgroups", "deny")?;
+        fs::write("/proc/self/uid_map", format!("0 {uid} 1"))?;
+        fs::write("/proc/self/gid_map", format!("0 {gid} 1"))?;
+    }
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "re-executes this binary, not an agent"
+    )]
+    let mut again = Command::new("/proc/self/exe");
+    let status = again
+        .args(env::args_os().skip(1))
+        .env(INSIDE, "1")
+        .envs(keeper.iter().map(Keeper::address))
+        .status()?;
+    drop(keeper);
+    let code = status
+        .code()
+        .unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
+    Ok(Side::Outside(u8::try_from(code).unwrap_or(1)))
+}
+
+/// PID of this process in the outer PID namespace.
+static OUTSIDE: OnceLock<PathBuf> = OnceLock::new();
+
+/// Returns the path by which processes outside the namespaces can reach a file inside.
+pub(super) fn from_outside(file: &Path) -> PathBuf {
+    let own = OUTSIDE.get().map(|own| Path::new("/proc").join(own));
+    let file_below = file.strip_prefix("/").unwrap_or(file);
+    own.map_or_else(|| file.to_owned(), |own| own.join("root").join(file_below))
+}
+
+/// Mounts a private `/run`, and a `/proc` for our PID namespace.
+fn furnish() -> io::Result<()> {
+    make_private()?;
+    // Until the mount below, `/proc` still belongs to the outer namespace.
+    OUTSIDE.get_or_init(|| fs::read_link("/proc/self").unwrap_or_default());
+    // This fails where /proc is masked, as in some containers. The outer one is used then.
+    let _ = mount(
+        Some("proc"),
+        "/proc",
+        Some("proc"),
+        MsFlags::empty(),
+        None::<&str>,
+    );
+    mount(
+        Some("tmpfs"),
+        "/run",
+        Some("tmpfs"),
+        MsFlags::empty(),
+        Some("mode=755"),
+    )?;
+    Ok(())
+}
+
+/// Disables mount propagation to the outer namespace.
+fn make_private() -> io::Result<()> {
+    let flags = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
+    mount(None::<&str>, "/", None::<&str>, flags, None::<&str>)?;
+    Ok(())
+}

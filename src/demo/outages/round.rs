@@ -1,0 +1,358 @@
+//! One round of the outage test: two addresses, a power cut and the recovery. Meanwhile,
+//! powered-off hosts are booted and exited daemons are restarted, as in a data centre.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::{self, Write};
+use std::net::Ipv4Addr;
+use std::thread;
+use std::time::Duration;
+
+use super::super::cluster::{Cluster, ClusterError, Prober};
+use super::super::disk_freezer::Stutter;
+use super::super::error::Failure;
+use super::super::lab::Lab;
+use super::super::suspicions::{LEASE_LOST, Logs};
+use super::{Harm, Round};
+use crate::clock::{self, Mono};
+
+/// Polling interval.
+const TICK: Duration = Duration::from_millis(50);
+/// How long the new host must keep replying. Also the minimum observation time for healthy hosts
+/// after their disks resume.
+const STEADY_MS: u64 = 3_000;
+/// Timeout for the takeover.
+const PATIENCE_MS: u64 = 30_000;
+/// Time limit for the cluster to settle.
+const SETTLED_MS: u64 = 60_000;
+
+/// The cluster under test and the observations so far.
+pub(super) struct Watch<'a> {
+    lab: &'a Lab,
+    cluster: &'a Cluster<'a>,
+    /// Whether background writers load the disks.
+    busy: bool,
+    logs: Logs<'a>,
+    /// Powered-off hosts and hosts without a daemon, with the time each was first seen so.
+    off_since: BTreeMap<String, Mono>,
+    gone_since: BTreeMap<String, Mono>,
+    /// Harm to healthy hosts observed in this round.
+    harm: Vec<Harm>,
+}
+
+/// An address with its own prober.
+struct Watched<'a> {
+    id: String,
+    ip: Ipv4Addr,
+    host: String,
+    prober: Prober<'a>,
+}
+
+impl<'a> Watch<'a> {
+    pub(super) fn new(lab: &'a Lab, cluster: &'a Cluster<'a>, busy: bool) -> Result<Self, Failure> {
+        let watch = Self {
+            lab,
+            cluster,
+            busy,
+            logs: Logs::new(lab),
+            off_since: BTreeMap::new(),
+            gone_since: BTreeMap::new(),
+            harm: Vec::new(),
+        };
+        for host in lab.names() {
+            watch.occupy(&host)?;
+        }
+        Ok(watch)
+    }
+
+    fn occupy(&self, host: &str) -> Result<(), Failure> {
+        if self.busy {
+            self.lab.keep_disk_busy(host)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn round(
+        &mut self,
+        number: u32,
+        leader: bool,
+        stall_ms: u64,
+    ) -> Result<Round, Failure> {
+        let leads = self.leader()?;
+        let follow: Vec<String> = self
+            .lab
+            .names()
+            .into_iter()
+            .filter(|h| *h != leads)
+            .collect();
+        let lost = if leader {
+            leads
+        } else {
+            follow[number as usize / 2 % follow.len()].clone()
+        };
+        let others: Vec<String> = self
+            .lab
+            .names()
+            .into_iter()
+            .filter(|h| *h != lost)
+            .collect();
+        let other = &others[number as usize / 2 % others.len()];
+        let ours = self.bring("lost", number, 101, &lost)?;
+        let theirs = self.bring("other", number, 102, other)?;
+        let stay = [ours.there(), theirs.there()];
+        let words = ["-w", "configure", "delete", &stay[0], &stay[1]];
+        self.cluster.anywhere(&words)?;
+        // Random delay, so that the fault is not in phase with any timer.
+        thread::sleep(Duration::from_millis(300 + clock::boot_us() % 700));
+        let load = load();
+        self.logs.news();
+        self.harm.clear();
+
+        if stall_ms > 0 {
+            self.lab.stop_disks(&others, Stutter::once(stall_ms))?;
+        }
+        let fault_us = clock::boot_us();
+        self.lab.crash(&lost)?;
+        let back = self.await_takeover(&ours, fault_us, stall_ms)?;
+        let outage = ours
+            .prober
+            .record()
+            .silence(fault_us - 100_000, clock::boot_us());
+        self.lab.boot(&lost)?;
+        self.cluster.start_daemon(&lost)?;
+        self.occupy(&lost)?;
+        self.settle()?;
+
+        let silence = theirs
+            .prober
+            .record()
+            .silence(fault_us - 100_000, clock::boot_us());
+        self.judge(&others, &ours, &theirs, fault_us);
+        let gone = [ours.id.clone(), theirs.id.clone()];
+        ours.prober.stop()?;
+        theirs.prober.stop()?;
+        let words = ["-F", "-w", "configure", "delete", &gone[0], &gone[1]];
+        self.cluster.anywhere(&words)?;
+        Ok(Round {
+            lost,
+            leader,
+            stall_ms,
+            outage_ms: outage.ms(),
+            back,
+            other_silence_ms: silence.ms(),
+            harm: self.harm.clone(),
+            load,
+        })
+    }
+
+    /// Waits until all hosts agree on the leader, and returns it.
+    fn leader(&self) -> Result<String, ClusterError> {
+        let names = self.lab.names();
+        let said = || {
+            names
+                .iter()
+                .map(|host| self.cluster.leader(host))
+                .collect::<BTreeSet<_>>()
+        };
+        let agreed = || said().len() == 1 && said().iter().all(Option::is_some);
+        self.cluster
+            .wait("agreement on a leader", SETTLED_MS, agreed)?;
+        Ok(said().into_iter().flatten().next().unwrap_or_default())
+    }
+
+    /// Creates an address resource on a host and waits until it replies.
+    fn bring(
+        &self,
+        what: &str,
+        number: u32,
+        first: u8,
+        host: &str,
+    ) -> Result<Watched<'a>, Failure> {
+        let id = format!("{what}-{number}");
+        let last = first + 2 * u8::try_from(number % 60).unwrap_or_default();
+        let ip = Ipv4Addr::new(10, 77, 0, last);
+        let watched = Watched {
+            prober: Prober::start(self.lab, ip)?,
+            host: host.to_owned(),
+            ip,
+            id,
+        };
+        let (id, there) = (&watched.id, watched.there());
+        self.cluster.load(&format!(
+            "primitive {id} ocf:systole:IPaddr2 params ip={ip} cidr_netmask=24 \
+             op start interval=0 timeout=20s op stop interval=0 timeout=20s op monitor interval=10s timeout=20s\n\
+             location {there} {id} inf: {host}\n"
+        ))?;
+        self.cluster
+            .wait(&format!("{ip} on {host}"), SETTLED_MS, || {
+                watched.prober.active().as_deref() == Some(host)
+            })?;
+        Ok(watched)
+    }
+
+    /// Waits for the takeover. Returns whether another host replied steadily.
+    fn await_takeover(
+        &mut self,
+        ours: &Watched<'_>,
+        fault_us: u64,
+        stall_ms: u64,
+    ) -> Result<bool, Failure> {
+        let begun = Mono::now();
+        let (least, most) = (
+            begun.plus(stall_ms + STEADY_MS),
+            begun.plus(stall_ms + PATIENCE_MS),
+        );
+        loop {
+            self.look_after(Some(&ours.host))?;
+            let (now, now_us) = (Mono::now(), clock::boot_us());
+            let record = ours.prober.record();
+            let first = record.taken_over(fault_us, &ours.host);
+            let steady = first.is_some_and(|first| now_us > first.at_us + STEADY_MS * 1000)
+                && record
+                    .answers
+                    .last()
+                    .is_some_and(|last| now_us < last.at_us + 200_000);
+            if now >= most || (steady && now >= least) {
+                return Ok(steady);
+            }
+            thread::sleep(TICK);
+        }
+    }
+
+    /// Waits until every host sees all hosts online. On timeout, power-cycles all hosts once.
+    fn settle(&mut self) -> Result<(), Failure> {
+        if self.is_settled(SETTLED_MS)? {
+            return Ok(());
+        }
+        let seen = self.lab.names().into_iter();
+        let seen = seen.map(|host| format!("{host} sees {}", self.cluster.online(&host).join(" ")));
+        self.harm
+            .push(Harm::Unsettled(seen.collect::<Vec<_>>().join("; ")));
+        self.tell_logs()?;
+        for host in self.lab.names() {
+            self.lab.crash(&host)?;
+        }
+        if self.is_settled(SETTLED_MS)? {
+            return Ok(());
+        }
+        Err(
+            io::Error::other("the cluster did not settle, even after all hosts were power-cycled")
+                .into(),
+        )
+    }
+
+    fn is_settled(&mut self, limit_ms: u64) -> Result<bool, Failure> {
+        let until = Mono::now().plus(limit_ms);
+        let names = self.lab.names();
+        while Mono::now() < until {
+            self.look_after(None)?;
+            if names
+                .iter()
+                .all(|host| self.cluster.online(host).len() == names.len())
+            {
+                return Ok(true);
+            }
+            thread::sleep(TICK);
+        }
+        Ok(false)
+    }
+
+    /// Boots powered-off hosts and restarts exited daemons, as a service manager would.
+    fn look_after(&mut self, lost: Option<&str>) -> Result<(), Failure> {
+        let now = Mono::now();
+        for host in self.lab.names() {
+            if lost == Some(host.as_str()) {
+                continue;
+            }
+            let runs = |job| self.lab.runs(&job);
+            if !self.lab.is_on(&host) {
+                self.gone_since.remove(&host);
+                let since = *self.off_since.entry(host.clone()).or_insert(now);
+                if now.since(since) >= 1_500 {
+                    self.off_since.remove(&host);
+                    self.lab.boot(&host)?;
+                    self.cluster.start_daemon(&host)?;
+                    self.occupy(&host)?;
+                }
+            } else if !self.cluster.daemon(&host).is_some_and(runs) {
+                let known = self.gone_since.contains_key(&host);
+                let since = *self.gone_since.entry(host.clone()).or_insert(now);
+                if !known {
+                    self.harm.push(Harm::DaemonEnded(host.clone()));
+                }
+                if now.since(since) >= 1_000 {
+                    self.gone_since.remove(&host);
+                    self.cluster.start_daemon(&host)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Records any harm to healthy hosts since the fault.
+    fn judge(
+        &mut self,
+        others: &[String],
+        ours: &Watched<'_>,
+        theirs: &Watched<'_>,
+        fault_us: u64,
+    ) {
+        let news = self.logs.news().into_iter();
+        let without: BTreeSet<String> = news
+            .filter(|(host, what)| others.contains(host) && what.starts_with(LEASE_LOST))
+            .map(|(host, _)| host)
+            .collect();
+        self.harm.extend(without.into_iter().map(Harm::LeaseLost));
+        for (at_us, text) in self.lab.switch_log() {
+            let cut = others
+                .iter()
+                .find(|host| text.ends_with(&format!("{host} has no power")));
+            if let Some(host) = cut.filter(|_| at_us > fault_us) {
+                self.harm.push(Harm::Fenced(host.clone()));
+            }
+        }
+        let held = self.lab.held(&theirs.host, theirs.ip);
+        if held
+            .iter()
+            .any(|held| held.until_us.is_some_and(|until| until > fault_us))
+        {
+            let here = self.lab.holders(theirs.ip) == [theirs.host.clone()];
+            let harm = if here { Harm::Stopped } else { Harm::Moved };
+            self.harm.push(harm(theirs.host.clone()));
+        }
+        for it in [ours, theirs] {
+            let twice = self.lab.held_twice(it.ip).into_iter();
+            for twice in twice.filter(|twice| twice.from_us > fault_us && twice.for_us >= 1000) {
+                let hosts = twice.hosts.join(" and ");
+                self.harm
+                    .push(Harm::HeldTwice(format!("{} on {hosts}", it.ip)));
+            }
+        }
+    }
+
+    /// Saves the full log of each host.
+    pub(super) fn tell_logs(&self) -> io::Result<()> {
+        let kept = std::env::temp_dir().join("systole-outages");
+        fs::create_dir_all(&kept)?;
+        for host in self.lab.names() {
+            fs::copy(
+                self.lab.log(&host, "daemon"),
+                kept.join(format!("{host}.log")),
+            )?;
+        }
+        writeln!(io::stderr(), "the logs so far are in {}", kept.display())
+    }
+}
+
+impl Watched<'_> {
+    /// Returns the ID of the location constraint that placed the address on its host.
+    fn there(&self) -> String {
+        format!("{}-there", self.id)
+    }
+}
+
+fn load() -> f64 {
+    let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
+    let first = text.split(' ').next().and_then(|word| word.parse().ok());
+    first.unwrap_or_default()
+}

@@ -1,0 +1,193 @@
+//! `systole lab calm`: soak test of a fault-free test cluster on a loaded machine. Every suspected
+//! failure is a false positive, so the result shows whether a timing profile suits the machine.
+//!
+//! Inputs: the command options: duration, timing profile, number of busy processes.
+//! Outputs: a report of false suspicions, near misses and the outage that a client saw.
+//! Side effects: those of the lab: the namespaces, links and processes that it created.
+
+use std::io::{self, Write};
+use std::net::Ipv4Addr;
+use std::thread;
+use std::time::Duration;
+
+use clap::Parser;
+use serde::Serialize;
+
+use super::cluster::{Cluster, Prober};
+use super::error::Failure;
+use super::lab::{CLIENT, Lab, Plan};
+use super::namespaces::{Side, enclose};
+use super::suspicions::Logs;
+use crate::clock::{self, Mono};
+
+const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
+/// Resource configuration, shared with the chaos test.
+const RUNS: &str = include_str!("chaos/chaos.crm");
+/// Polling interval for the daemon logs.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// Run a fault-free cluster of namespaces under CPU load and count false failure suspicions.
+#[derive(Debug, Parser)]
+#[command(
+    name = "calm",
+    after_help = "Examples:\n  systole lab calm --minutes 10\n  systole lab calm --minutes 60 --profile \
+         fast --busy 8\n\nExit status 0: no false suspicions. 1: a failure was suspected although \
+         no fault was injected; use a slower profile on this machine.\nThe lab needs root or user \
+         namespaces, and iproute2."
+)]
+struct Args {
+    /// Test duration in minutes
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
+    minutes: u64,
+    /// Number of CPU-bound background processes (default: four per CPU)
+    #[arg(long, value_name = "N")]
+    busy: Option<usize>,
+    /// Timing profile of the daemons: fast, normal or wan
+    #[arg(long, default_value = "fast")]
+    profile: String,
+    /// Number of cluster hosts
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=15))]
+    hosts: u8,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// Result of a soak test.
+#[derive(Debug, Default, Serialize)]
+struct Report {
+    seconds: u64,
+    hosts: u8,
+    profile: String,
+    busy: usize,
+    /// False suspicions, one line each.
+    suspicions: Vec<String>,
+    fencings: usize,
+    /// Number of lease renewals that were late but within the deadline, summed over all daemons.
+    near_misses: u64,
+    /// Longest scheduling pause of any daemon, in milliseconds.
+    longest_pause_ms: u64,
+    /// Longest gap between two replies from the virtual IP, which is probed every 5 ms.
+    longest_silence_ms: f64,
+}
+
+impl Report {
+    fn is_calm(&self) -> bool {
+        self.suspicions.is_empty() && self.fencings == 0
+    }
+
+    fn tell(&self, json: bool) -> Result<(), Failure> {
+        let mut out = io::stdout();
+        if json {
+            return Ok(writeln!(out, "{}", serde_json::to_string_pretty(self)?)?);
+        }
+        writeln!(
+            out,
+            "{} s, {} hosts, profile {}, {} busy processes: {} false suspicions, {} fencings\n{} \
+             near misses; longest daemon pause {} ms; longest virtual IP outage {:.0} ms",
+            self.seconds,
+            self.hosts,
+            self.profile,
+            self.busy,
+            self.suspicions.len(),
+            self.fencings,
+            self.near_misses,
+            self.longest_pause_ms,
+            self.longest_silence_ms,
+        )?;
+        Ok(())
+    }
+}
+
+/// Entry point of `systole lab calm`. Returns the exit status.
+pub(super) fn main(words: &[&str]) -> u8 {
+    let args = match Args::try_parse_from(std::iter::once(&"systole lab calm").chain(words)) {
+        Ok(args) => args,
+        Err(e) => {
+            drop(e.print());
+            return if e.use_stderr() { 64 } else { 0 };
+        }
+    };
+    let done = match enclose() {
+        Ok(Side::Outside(code)) => return code,
+        Ok(Side::Inside) => calm(&args).map_err(|e| e.to_string()),
+        Err(e) => Err(e.to_string()),
+    };
+    match done {
+        Ok(calm) => u8::from(!calm),
+        Err(e) => {
+            drop(writeln!(io::stderr(), "systole lab calm: {e}"));
+            1
+        }
+    }
+}
+
+fn calm(args: &Args) -> Result<bool, Failure> {
+    let lab = Lab::build(Plan {
+        hosts: args.hosts,
+        program: std::env::current_exe()?,
+        fence_delay: Duration::from_millis(5),
+        service_network: false,
+        disks: None,
+    })?;
+    std::fs::create_dir_all(lab.dir().join("shared"))?;
+    let cluster = Cluster::found(&lab, Some(&args.profile))?;
+    cluster.await_all_online(20_000)?;
+    cluster.load(RUNS)?;
+    let prober = Prober::start(&lab, VIP)?;
+    prober.await_answer(30_000)?;
+    cluster.anywhere(&["-w", "cluster", "wait", "30"])?;
+
+    let cpus = thread::available_parallelism().map_or(1, usize::from);
+    let busy = args.busy.unwrap_or(4 * cpus);
+    for _ in 0..busy {
+        lab.start(CLIENT, "busy", &["sh", "-c", "while :; do :; done"], &[])?;
+    }
+    let (begun, from_us) = (Mono::now(), clock::boot_us());
+    let mut logs = Logs::new(&lab);
+    let switched = lab.switch_log().len();
+    let mut report = Report {
+        hosts: args.hosts,
+        profile: args.profile.clone(),
+        busy,
+        ..Report::default()
+    };
+    let until = begun.plus(args.minutes * 60_000);
+    while Mono::now() < until {
+        thread::sleep(LOOK);
+        cluster.check_daemons()?;
+        for (host, suspicion) in logs.news() {
+            let suspicion = format!("{host}: {suspicion}");
+            let at_s = Mono::now().since(begun) / 1000;
+            writeln!(io::stderr(), "{at_s:6} s  {suspicion}")?;
+            report.suspicions.push(suspicion);
+        }
+    }
+    report.seconds = Mono::now().since(begun) / 1000;
+    report.fencings = lab.switch_log().len() - switched;
+    let silence = prober.record().silence(from_us, clock::boot_us());
+    report.longest_silence_ms = silence.ms();
+    for host in lab.names() {
+        let status = cluster.crm(&host, &["cluster", "status", "--json"])?;
+        let status: serde_json::Value = serde_json::from_str(&status)?;
+        let lease = &status["more"]["lease"];
+        report.near_misses += lease["near_misses"].as_u64().unwrap_or(0);
+        let pause_ms = lease["longest_pause_ms"].as_u64().unwrap_or(0);
+        report.longest_pause_ms = report.longest_pause_ms.max(pause_ms);
+    }
+    report.tell(args.json)?;
+    Ok(report.is_calm())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fencing_fails_the_soak_test() {
+        let mut report = Report::default();
+        assert!(report.is_calm());
+        report.fencings = 1;
+        assert!(!report.is_calm());
+    }
+}

@@ -1,0 +1,282 @@
+//! What agents printed before they failed. The CIB has room for a reason, not for a page; so the node that ran an agent logs its
+//! last words, keeps those of the newest failures, and tells them to who asks.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Mutex;
+
+use serde::{Deserialize, Serialize};
+
+use super::types::Execution;
+use crate::process::{Captured, Ended, How};
+use crate::terms::{ExecStatus, OcfExit, RscId};
+
+/// The name of the question, between nodes and from tools: a list of resources, answered by a list of [`Words`].
+pub const SAID: &str = "said";
+
+/// Lines of one run.
+const LINES: usize = 20;
+/// Characters of a line; what is longer ends in dots.
+const LINE: usize = 300;
+/// Failures that are kept, of all resources together.
+const FAILURES: usize = 64;
+
+/// What stands in place of secrets.
+const MASK: &str = "******";
+
+/// The last words of one run that failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Words {
+    /// The node that ran it.
+    pub node: String,
+    /// The resource, as the history has it.
+    pub rsc: String,
+    /// What was run, as `RESOURCE_TASK_INTERVAL`.
+    pub op: String,
+    /// How it ended.
+    pub how: String,
+    /// Seconds since 1970 when it was over.
+    pub at_s: i64,
+    /// What it printed, without control characters; the last lines of it.
+    pub lines: Vec<String>,
+}
+
+/// All that one run printed, as far as it is kept.
+#[derive(Debug, Default)]
+pub struct Heard {
+    /// The last words, if it failed.
+    pub(super) last: Vec<String>,
+    out: Captured,
+    errors: Captured,
+    secrets: Vec<String>,
+}
+
+impl Heard {
+    pub(super) fn of(ended: Ended, secrets: Vec<String>) -> Self {
+        let last = match ended.how {
+            How::Exited(0) => Vec::new(),
+            _ => last_words(&ended, &secrets),
+        };
+        Heard {
+            last,
+            out: ended.stdout,
+            errors: ended.stderr,
+            secrets,
+        }
+    }
+
+    /// What it wrote to standard output, without secrets.
+    pub fn out(&self) -> String {
+        masked(&self.out, &self.secrets)
+    }
+
+    /// The same of standard error.
+    pub fn errors(&self) -> String {
+        masked(&self.errors, &self.secrets)
+    }
+}
+
+fn masked(stream: &Captured, secrets: &[String]) -> String {
+    let mask = |text: String, secret: &String| text.replace(secret.as_str(), MASK);
+    secrets.iter().fold(stream.text(), mask)
+}
+
+/// What is kept.
+#[derive(Debug, Default)]
+pub struct Said(Mutex<Inner>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    /// Of runs whose result has not been judged yet; a resource has one at a time.
+    fresh: BTreeMap<RscId, Vec<String>>,
+    failures: VecDeque<Words>,
+}
+
+impl Said {
+    /// An agent has ended and printed this.
+    pub(super) fn heard(&self, rsc: RscId, lines: Vec<String>) {
+        let mut inner = self.0.lock().expect("no panic while held");
+        inner.fresh.insert(rsc, lines);
+    }
+
+    /// The result of a run is known. Returns what is to be said of one that failed.
+    pub(super) fn judged(&self, result: &Execution, now_s: i64) -> Option<Words> {
+        let mut inner = self.0.lock().expect("no panic while held");
+        let lines = inner.fresh.remove(&result.op.rsc).unwrap_or_default();
+        // A probe finds out what is so: that it runs, or that this machine has not what it needs.
+        let found = matches!(
+            result.rc,
+            OcfExit::OK | OcfExit::PROMOTED | OcfExit::NOT_INSTALLED
+        );
+        if !result.failed() || result.op.is_probe() && found {
+            return None;
+        }
+        let how = match result.status {
+            ExecStatus::Done => result.rc.text(),
+            status => status.text(),
+        };
+        let how = match result.exit_reason.as_str() {
+            "" => how.to_owned(),
+            reason => format!("{how} ({})", harmless(reason)),
+        };
+        let words = Words {
+            node: result.node.to_string(),
+            rsc: result.op.rsc.to_string(),
+            op: result.op.to_string(),
+            how,
+            at_s: now_s,
+            lines,
+        };
+        if !words.lines.is_empty() {
+            // A monitor that goes on failing says the same again and again.
+            inner.failures.retain(|older| older.op != words.op);
+            inner.failures.push_back(words.clone());
+            if inner.failures.len() > FAILURES {
+                inner.failures.pop_front();
+            }
+        }
+        Some(words)
+    }
+
+    /// Of these resources, the oldest first.
+    pub fn of(&self, rscs: &[String]) -> Vec<Words> {
+        let inner = self.0.lock().expect("no panic while held");
+        let own = inner
+            .failures
+            .iter()
+            .filter(|words| rscs.contains(&words.rsc));
+        own.cloned().collect()
+    }
+}
+
+/// The last lines that a program wrote, errors last, with nothing in them that a terminal would obey, and without these
+/// secrets.
+pub(super) fn last_words(ended: &Ended, secrets: &[String]) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for stream in [&ended.stdout, &ended.stderr] {
+        let text = masked(stream, secrets);
+        lines.extend(text.lines().map(harmless).filter(|line| !line.is_empty()));
+    }
+    lines.split_off(lines.len().saturating_sub(LINES))
+}
+
+/// The last messages of a successful run, without secrets: `ocf_log` writes them to standard error.
+/// Monitors recur, so only their warnings and errors are logged.
+pub(super) fn log_lines(ended: &Ended, secrets: &[String], is_monitor: bool) -> Vec<String> {
+    let is_severe = |line: &str| {
+        ["WARNING:", "ERROR:", "CRIT:"]
+            .iter()
+            .any(|it| line.contains(it))
+    };
+    let text = masked(&ended.stderr, secrets);
+    let lines = text.lines().filter(|line| !is_monitor || is_severe(line));
+    let mut lines: Vec<String> = lines
+        .map(harmless)
+        .filter(|line| !line.is_empty())
+        .collect();
+    lines.split_off(lines.len().saturating_sub(LINES))
+}
+
+/// Values that must not be printed: those that came from files which only root may read, and those with such names.
+pub(super) fn secrets(given: &[(String, String)], resolved: &[(String, String)]) -> Vec<String> {
+    const NAMES: [&str; 4] = ["passw", "secret", "token", "community"];
+    let is_secret = |name: &str, value: &str| {
+        let name = name.to_ascii_lowercase();
+        let reference = given.iter().any(|(its, was)| *its == name && was != value);
+        reference || NAMES.iter().any(|part| name.contains(part))
+    };
+    let found = resolved
+        .iter()
+        .filter(|(name, value)| value.len() >= 3 && is_secret(name, value));
+    found.map(|(_, value)| value.clone()).collect()
+}
+
+/// One line that can do nothing to a terminal or a log: sequences that colour or move are left out, everything else that is not
+/// printed too, and what turns the direction of writing.
+fn harmless(line: &str) -> String {
+    let mut out = String::new();
+    let mut count = 0;
+    let mut chars = line.trim_end().chars().peekable();
+    while let Some(c) = chars.next() {
+        if c == '\u{1b}' && chars.next_if_eq(&'[').is_some() {
+            // Its parameters, up to the letter that ends it.
+            while chars.next_if(|c| matches!(c, ' '..='?')).is_some() {}
+            chars.next_if(|c| matches!(c, '@'..='~'));
+            continue;
+        }
+        let turns = matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if c != '\t' && (c.is_control() || turns) {
+            continue;
+        }
+        if count == LINE {
+            out.push_str("...");
+            break;
+        }
+        out.push(if c == '\t' { ' ' } else { c });
+        count += 1;
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ended(out: &str, err: &str) -> Ended {
+        let captured = |text: &str| {
+            let mut captured = Captured::new(64 * 1024);
+            captured.push(text.as_bytes());
+            captured
+        };
+        Ended {
+            how: How::Exited(1),
+            stdout: captured(out),
+            stderr: captured(err),
+            run_ms: 1,
+        }
+    }
+
+    #[test]
+    fn nothing_that_a_terminal_obeys_is_left_and_long_output_is_cut() {
+        let said = last_words(
+            &ended(
+                "starting\r\n",
+                "\u{1b}[31;1mconnection to \u{7}10.0.0.5\u{1b}[0m refused\n\n\u{1b}]0;title\u{7}\u{202e}x\ty\n",
+            ),
+            &[],
+        );
+        assert_eq!(
+            said,
+            ["starting", "connection to 10.0.0.5 refused", "]0;titlex y"]
+        );
+        let many: String = (0..100).map(|n| format!("line {n}\n")).collect();
+        let said = last_words(&ended(&many, &"z".repeat(1000)), &[]);
+        assert_eq!((said.len(), said[0].as_str()), (LINES, "line 81"));
+        assert_eq!(said[LINES - 1].len(), LINE + 3);
+    }
+
+    #[test]
+    fn a_monitor_logs_only_warnings_and_errors() {
+        let run = ended("output", "INFO: up\nWARNING: s3cret lags\n");
+        let lines = |is_monitor| log_lines(&run, &["s3cret".into()], is_monitor);
+        assert_eq!(lines(false), ["INFO: up", "WARNING: ****** lags"]);
+        assert_eq!(lines(true), ["WARNING: ****** lags"]);
+    }
+
+    #[test]
+    fn secrets_are_not_repeated() {
+        let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
+        let given = [
+            pair("key", "lrm://"),
+            pair("user", "root"),
+            pair("db_password", "swordfish"),
+        ];
+        let resolved = [
+            pair("key", "s3cret"),
+            pair("user", "root"),
+            pair("db_password", "swordfish"),
+        ];
+        let secrets = secrets(&given, &resolved);
+        let said = last_words(&ended("", "login root s3cret swordfish failed\n"), &secrets);
+        assert_eq!(said, ["login root ****** ****** failed"]);
+    }
+}

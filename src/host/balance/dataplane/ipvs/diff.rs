@@ -1,0 +1,267 @@
+//! Computes the minimal IPVS requests from the current to the desired state. Unchanged servers are
+//! not touched, and servers are added before others are removed.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use super::message::{Command, Dest, Message, Service};
+use crate::balance::dataplane::names;
+use crate::balance::table::{Front, Method, Server, Table};
+
+/// Flag that the kernel sets in responses.
+const HASHED: u32 = 2;
+
+/// A service with its real servers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Virtual {
+    pub(super) service: Service,
+    pub(super) dests: Vec<Dest>,
+}
+
+/// One request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Step {
+    pub(super) command: Command,
+    pub(super) service: Service,
+    pub(super) dest: Option<Dest>,
+}
+
+impl Step {
+    pub(super) fn message(&self) -> Message {
+        Message::new(self.command, Some(&self.service), self.dest.as_ref())
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = match self.command {
+            Command::NewService | Command::NewDest | Command::NewDaemon => "add",
+            Command::SetService | Command::SetDest | Command::SetConfig => "change",
+            Command::DelService | Command::DelDest | Command::DelDaemon => "remove",
+            Command::GetService | Command::GetDest | Command::GetDaemon => "list",
+        };
+        write!(f, "{verb} ")?;
+        if let Some(dest) = &self.dest {
+            let dest = SocketAddr::new(dest.ip, dest.port);
+            write!(f, "server {dest} of ")?;
+        }
+        match self.service.front {
+            Front::Mark { mark, .. } => write!(f, "virtual server fwmark {mark}"),
+            Front::Address(ip, port) => {
+                let protocol = names::protocol(self.service.protocol);
+                write!(f, "virtual server {protocol} {}", SocketAddr::new(ip, port))
+            }
+        }
+    }
+}
+
+/// Converts the table to IPVS services.
+pub(super) fn wanted(table: &Table) -> Vec<Virtual> {
+    let virtual_server = |front: &Front| Virtual {
+        service: service(table, *front),
+        dests: table
+            .servers
+            .iter()
+            .filter_map(|s| dest(s, *front))
+            .collect(),
+    };
+    table.fronts.iter().map(virtual_server).collect()
+}
+
+pub(super) fn service(table: &Table, front: Front) -> Service {
+    let flags = [
+        table.persistence.is_some(),
+        false,
+        table.one_packet,
+        table.flags.fallback,
+        table.flags.port,
+        table.flags.third,
+    ];
+    let flags = (0..).zip(flags).map(|(bit, on)| u32::from(on) << bit).sum();
+    let all = if is_v6(front) { 128 } else { 32 };
+    let persistence = table.persistence.as_ref();
+    Service {
+        front,
+        protocol: table.protocol,
+        scheduler: names::scheduler(table.scheduler).to_owned(),
+        flags,
+        timeout_s: persistence.map_or(0, |p| p.timeout_s),
+        prefix: persistence.map_or(all, |p| p.prefix.min(all)),
+        engine: persistence.and_then(|p| p.engine.clone()),
+    }
+}
+
+fn is_v6(front: Front) -> bool {
+    match front {
+        Front::Address(ip, _) => ip.is_ipv6(),
+        Front::Mark { v6, .. } => v6,
+    }
+}
+
+/// Returns the IPVS destination for this front end, or `None` if its packets cannot reach the
+/// server.
+pub(super) fn dest(server: &Server, front: Front) -> Option<Dest> {
+    if server.ip.is_ipv6() != is_v6(front) && !matches!(server.method, Method::Tunnel(_)) {
+        return None;
+    }
+    let port = match front {
+        // Only NAT can change a port.
+        Front::Address(_, port) if server.method != Method::Nat || server.port == 0 => port,
+        Front::Mark { .. } if server.method != Method::Nat => 0,
+        _ => server.port,
+    };
+    Some(Dest {
+        ip: server.ip,
+        port,
+        method: Some(server.method),
+        weight: server.weight,
+        upper: server.upper,
+        lower: server.lower,
+    })
+}
+
+/// Whether both identify the same service.
+pub(super) fn is_same(a: &Service, b: &Service) -> bool {
+    let marked = matches!(a.front, Front::Mark { .. });
+    a.front == b.front && (marked || a.protocol == b.protocol)
+}
+
+/// Whether both have the same address and port.
+pub(super) fn is_at(a: &Dest, b: &Dest) -> bool {
+    (a.ip, a.port) == (b.ip, b.port)
+}
+
+/// Returns the requests that turn `seen` into `wanted`.
+pub(super) fn steps(wanted: &[Virtual], seen: &[Virtual]) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for want in wanted {
+        let has = seen.iter().find(|s| is_same(&s.service, &want.service));
+        let step = |command, dest: Option<&Dest>| Step {
+            command,
+            service: want.service.clone(),
+            dest: dest.cloned(),
+        };
+        match has {
+            None => steps.push(step(Command::NewService, None)),
+            Some(has) if !is_set(&want.service, &has.service) => {
+                steps.push(step(Command::SetService, None));
+            }
+            Some(_) => {}
+        }
+        let there = has.map_or(&[][..], |has| &has.dests);
+        for dest in &want.dests {
+            match there.iter().find(|d| is_at(d, dest)) {
+                None => steps.push(step(Command::NewDest, Some(dest))),
+                Some(old) if !is_dest_set(dest, old) => {
+                    steps.push(step(Command::SetDest, Some(dest)))
+                }
+                Some(_) => {}
+            }
+        }
+        let gone = |old: &&Dest| !want.dests.iter().any(|d| is_at(d, old));
+        let gone = there.iter().filter(gone);
+        steps.extend(gone.map(|old| step(Command::DelDest, Some(old))));
+    }
+    steps
+}
+
+fn is_set(want: &Service, has: &Service) -> bool {
+    let has = Service {
+        flags: has.flags & !HASHED,
+        protocol: want.protocol,
+        ..has.clone()
+    };
+    *want == has
+}
+
+fn is_dest_set(want: &Dest, has: &Dest) -> bool {
+    let has = Dest {
+        method: has.method.or(want.method),
+        ..has.clone()
+    };
+    *want == has
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::balance::table::{Flags, Persistence, Protocol, Scheduler, Timeouts};
+
+    fn table(servers: &[(&str, u32)]) -> Table {
+        let server = |(ip, weight): &(&str, u32)| Server {
+            ip: ip.parse().unwrap(),
+            port: 8080,
+            weight: *weight,
+            method: Method::Nat,
+            upper: 0,
+            lower: 0,
+        };
+        Table {
+            name: "web".to_owned(),
+            fronts: vec![Front::Address("192.0.2.100".parse().unwrap(), 80)],
+            protocol: Protocol::Tcp,
+            scheduler: Scheduler::Wrr,
+            flags: Flags::default(),
+            persistence: None,
+            one_packet: false,
+            timeouts: Timeouts::default(),
+            servers: servers.iter().map(server).collect(),
+        }
+    }
+
+    /// Renders the requests, one per line.
+    fn change(from: &[Virtual], to: &Table) -> String {
+        let steps = steps(&wanted(to), from);
+        let lines: Vec<String> = steps.iter().map(Step::to_string).collect();
+        lines.join("\n")
+    }
+
+    #[test]
+    fn only_differences_are_applied() {
+        let old = wanted(&table(&[("10.0.0.1", 1), ("10.0.0.2", 1), ("10.0.0.3", 1)]));
+        let new = table(&[("10.0.0.4", 1), ("10.0.0.2", 1), ("10.0.0.3", 0)]);
+        insta::assert_snapshot!(change(&old, &new), @"
+            add server 10.0.0.4:8080 of virtual server tcp 192.0.2.100:80
+            change server 10.0.0.3:8080 of virtual server tcp 192.0.2.100:80
+            remove server 10.0.0.1:8080 of virtual server tcp 192.0.2.100:80
+        ");
+        assert_eq!(change(&wanted(&new), &new), "");
+        insta::assert_snapshot!(change(&[], &new), @"
+            add virtual server tcp 192.0.2.100:80
+            add server 10.0.0.4:8080 of virtual server tcp 192.0.2.100:80
+            add server 10.0.0.2:8080 of virtual server tcp 192.0.2.100:80
+            add server 10.0.0.3:8080 of virtual server tcp 192.0.2.100:80
+        ");
+    }
+
+    #[test]
+    fn existing_service_is_adopted() {
+        let mut new = table(&[("10.0.0.1", 1)]);
+        let mut there = wanted(&new);
+        there[0].service.flags |= HASHED;
+        // A local server.
+        there[0].dests[0].method = None;
+        assert_eq!(change(&there, &new), "");
+        new.persistence = Some(Persistence {
+            timeout_s: 300,
+            prefix: 24,
+            engine: None,
+        });
+        insta::assert_snapshot!(change(&there, &new), @"
+            change virtual server tcp 192.0.2.100:80
+        ");
+    }
+
+    #[test]
+    fn ports_are_changed_by_nat_only() {
+        let mut new = table(&[("10.0.0.1", 1), ("fd00::1", 1)]);
+        new.servers[0].method = Method::Direct;
+        new.fronts.push(Front::Mark { mark: 5, v6: true });
+        insta::assert_snapshot!(change(&[], &new), @"
+            add virtual server tcp 192.0.2.100:80
+            add server 10.0.0.1:80 of virtual server tcp 192.0.2.100:80
+            add virtual server fwmark 5
+            add server [fd00::1]:8080 of virtual server fwmark 5
+        ");
+    }
+}

@@ -1,0 +1,199 @@
+//! Data plane that forwards connections to real servers in the kernel: IPVS, with nftables as the
+//! fallback.
+//!
+//! Inputs: a [`Table`]; the current kernel state.
+//!
+//! Outputs: minimal changes to the kernel's tables, so that open connections survive.
+//!
+//! Side effects: netlink, `nft` and sysctls under `/proc/sys/net`, all in the calling thread's
+//! network namespace.
+
+mod names;
+mod netlink;
+mod warnings;
+
+mod ipvs;
+mod nft;
+
+#[cfg(test)]
+mod kernel_tests;
+
+use std::net::IpAddr;
+
+use super::table::Table;
+use ipvs::Ipvs;
+use nft::Nft;
+
+/// Choice of data plane.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Wanted {
+    /// IPVS if the kernel supports it, otherwise nftables.
+    #[default]
+    Auto,
+    /// IPVS only.
+    Ipvs,
+    /// nftables only.
+    Nftables,
+}
+
+/// Configuration of connection synchronization between directors. `None` means the kernel default.
+/// // spec keepalived §5.4
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SyncDaemon {
+    /// Sync interface. Any host on its network can read and forge sync messages.
+    pub interface: String,
+    /// Sync ID, which separates clusters on one network.
+    pub id: u8,
+    /// Maximum message size.
+    pub max_bytes: Option<u16>,
+    /// Multicast group.
+    pub group: Option<IpAddr>,
+    /// UDP port.
+    pub port: Option<u16>,
+    /// Multicast TTL.
+    pub ttl: Option<u8>,
+}
+
+/// This host's roles in connection synchronization.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Roles {
+    /// Whether it sends its connection state.
+    pub tells: bool,
+    /// Whether it receives connection state.
+    pub listens: bool,
+}
+
+/// Error from the data plane.
+#[derive(Debug, thiserror::Error)]
+pub enum PlaneError {
+    /// A prerequisite is missing; the text says which and how to get it.
+    #[error("{0}")]
+    Missing(String),
+    /// Insufficient privileges.
+    #[error("failed to {0}: not permitted; run it as root (CAP_NET_ADMIN)")]
+    Permission(String),
+    /// Any other failure.
+    #[error("failed to {what}: {cause}")]
+    Refused {
+        /// The failed operation.
+        what: String,
+        /// The underlying error message.
+        cause: String,
+    },
+}
+
+/// Message for a [`SyncDaemon`] on a data plane that does not support it.
+pub const UNSHARED: &str = "parameter sync: nftables can't share connections between directors; use lvs_sched mh with \
+     mh-port so that they survive a failover";
+
+/// A data plane available on this host.
+#[derive(Debug)]
+pub struct Plane {
+    way: Way,
+}
+
+#[derive(Debug)]
+enum Way {
+    Ipvs(Ipvs),
+    Nftables(Nft),
+}
+
+impl Plane {
+    /// Detects the data plane.
+    ///
+    /// # Errors
+    /// [`PlaneError::Missing`] if the requested one is unavailable.
+    pub async fn find(wanted: Wanted) -> Result<Self, PlaneError> {
+        let ipvs = match wanted {
+            Wanted::Nftables => None,
+            Wanted::Auto | Wanted::Ipvs => Ipvs::find().await?,
+        };
+        let way = match (ipvs, wanted) {
+            (Some(ipvs), _) => Way::Ipvs(ipvs),
+            (None, Wanted::Ipvs) => {
+                let missing = "plane=ipvs: this kernel has no IPVS; install its module ip_vs, or set plane=auto";
+                return Err(PlaneError::Missing(missing.to_owned()));
+            }
+            (None, _) => Way::Nftables(Nft::find().await?),
+        };
+        Ok(Self { way })
+    }
+
+    /// `ipvs` or `nftables`.
+    pub fn name(&self) -> &'static str {
+        match &self.way {
+            Way::Ipvs(_) => "ipvs",
+            Way::Nftables(_) => "nftables",
+        }
+    }
+
+    /// Describes the table's unsupported features and the fallback for each.
+    pub fn unsupported(&self, table: &Table) -> Vec<String> {
+        let mut said = warnings::said(table);
+        if let Way::Nftables(_) = &self.way {
+            said.extend(nft::unsupported(table));
+        }
+        said
+    }
+
+    /// Installs the table, replacing any earlier version. Returns whether anything changed.
+    ///
+    /// # Errors
+    /// Returns the kernel's error.
+    pub async fn put(&self, table: &Table) -> Result<bool, PlaneError> {
+        match &self.way {
+            Way::Ipvs(ipvs) => ipvs.put(table).await,
+            Way::Nftables(nft) => nft.put(table).await,
+        }
+    }
+
+    /// Removes the table if present, leaving all others untouched.
+    ///
+    /// # Errors
+    /// Returns the kernel's error.
+    pub async fn remove(&self, table: &Table) -> Result<(), PlaneError> {
+        match &self.way {
+            Way::Ipvs(ipvs) => ipvs.remove(table).await,
+            Way::Nftables(nft) => nft.remove(table).await,
+        }
+    }
+
+    /// Whether the kernel has exactly this table.
+    ///
+    /// # Errors
+    /// Fails if the kernel cannot be queried.
+    pub async fn holds(&self, table: &Table) -> Result<bool, PlaneError> {
+        match &self.way {
+            Way::Ipvs(ipvs) => ipvs.holds(table).await,
+            Way::Nftables(nft) => nft.holds(table).await,
+        }
+    }
+
+    /// Returns the active connections of each server, in the order of `table.servers`.
+    ///
+    /// # Errors
+    /// Fails if the kernel cannot be queried.
+    pub async fn connections(&self, table: &Table) -> Result<Vec<u32>, PlaneError> {
+        match &self.way {
+            Way::Ipvs(ipvs) => ipvs.connections(table).await,
+            Way::Nftables(nft) => nft.connections(table).await,
+        }
+    }
+
+    /// Whether connection synchronization is supported.
+    pub fn shares(&self) -> bool {
+        matches!(self.way, Way::Ipvs(_))
+    }
+
+    /// Configures connection synchronization for the given roles; with no role, stops it. The
+    /// setting applies to all virtual servers of a network namespace.
+    ///
+    /// # Errors
+    /// Returns the kernel's error. Always fails with nftables.
+    pub async fn share(&self, sync: &SyncDaemon, roles: Roles) -> Result<(), PlaneError> {
+        match &self.way {
+            Way::Ipvs(ipvs) => ipvs.share(sync, roles).await,
+            Way::Nftables(_) => Err(PlaneError::Missing(UNSHARED.to_owned())),
+        }
+    }
+}

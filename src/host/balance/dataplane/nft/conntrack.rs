@@ -1,0 +1,195 @@
+//! Conntrack queries for a virtual server: counts connections per server and deletes those of
+//! removed servers.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use netlink_packet_netfilter::conntrack::{
+    ConntrackAttribute, ConntrackMessage, IPTuple, ProtoInfo, ProtoInfoTCP, ProtoTuple, Tuple,
+};
+use netlink_packet_netfilter::{
+    NetfilterHeader, NetfilterMessage, NetfilterMessageInner, NetfilterProtoFamily,
+};
+use netlink_proto::sys::protocols::NETLINK_NETFILTER;
+use nix::errno::Errno;
+
+use super::text::Family;
+use crate::balance::dataplane::netlink::Line;
+use crate::balance::table::{Front, Protocol, Server, Table};
+
+/// The kernel's value for the TCP state `ESTABLISHED`.
+const ESTABLISHED: u8 = 3;
+
+/// A connection with destination NAT.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Tracked {
+    protocol: u8,
+    /// Original destination.
+    front: SocketAddr,
+    /// The real server.
+    server: SocketAddr,
+    /// Whether the connection is established.
+    is_active: bool,
+    /// Original tuple, which identifies the entry.
+    name: Vec<Tuple>,
+}
+
+impl Tracked {
+    fn read(message: &NetfilterMessage) -> Option<Self> {
+        let NetfilterMessageInner::Conntrack(ConntrackMessage::New(attributes)) = &message.inner
+        else {
+            return None;
+        };
+        let (mut there, mut back, mut state) = (None, None, None);
+        for attribute in attributes {
+            match attribute {
+                ConntrackAttribute::CtaTupleOrig(tuple) => there = Some(tuple),
+                ConntrackAttribute::CtaTupleReply(tuple) => back = Some(tuple),
+                ConntrackAttribute::CtaProtoInfo(info) => state = tcp_state(info),
+                _ => {}
+            }
+        }
+        let (there, back) = (there?, back?);
+        let (protocol, _, front) = ends(there)?;
+        let (_, server, _) = ends(back)?;
+        (front != server).then(|| Self {
+            protocol,
+            front,
+            server,
+            is_active: state.is_none_or(|state| state == ESTABLISHED),
+            name: there.clone(),
+        })
+    }
+
+    /// Whether the connection is addressed to this virtual server. Firewall marks are not reported,
+    /// so they cannot be matched.
+    fn is_of(&self, table: &Table) -> bool {
+        let protocol = match table.protocol {
+            Protocol::Tcp => 6,
+            Protocol::Udp => 17,
+            Protocol::Sctp => 132,
+        };
+        self.protocol == protocol
+            && table.fronts.iter().any(|front| match front {
+                Front::Address(ip, port) => {
+                    *ip == self.front.ip() && (*port == 0 || *port == self.front.port())
+                }
+                Front::Mark { .. } => false,
+            })
+    }
+
+    fn is_at(&self, server: &Server) -> bool {
+        let port = if server.port == 0 {
+            self.front.port()
+        } else {
+            server.port
+        };
+        self.server == SocketAddr::new(server.ip, port)
+    }
+}
+
+fn tcp_state(info: &[ProtoInfo]) -> Option<u8> {
+    let tcp = info.iter().find_map(|info| match info {
+        ProtoInfo::TCP(tcp) => Some(tcp),
+        _ => None,
+    })?;
+    tcp.iter().find_map(|tcp| match tcp {
+        ProtoInfoTCP::State(state) => Some(*state),
+        _ => None,
+    })
+}
+
+/// Returns the protocol, source and destination.
+fn ends(tuple: &[Tuple]) -> Option<(u8, SocketAddr, SocketAddr)> {
+    let (mut from, mut to): (Option<IpAddr>, Option<IpAddr>) = (None, None);
+    let (mut protocol, mut from_port, mut to_port) = (None, None, None);
+    for part in tuple {
+        match part {
+            Tuple::Ip(ips) => {
+                for ip in ips {
+                    match ip {
+                        IPTuple::SourceAddress(ip) => from = Some(*ip),
+                        IPTuple::DestinationAddress(ip) => to = Some(*ip),
+                        _ => {}
+                    }
+                }
+            }
+            Tuple::Proto(parts) => {
+                for part in parts {
+                    match part {
+                        ProtoTuple::Protocol(number) => protocol = Some(u8::from(*number)),
+                        ProtoTuple::SourcePort(port) => from_port = Some(*port),
+                        ProtoTuple::DestinationPort(port) => to_port = Some(*port),
+                        _ => {}
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    let from = SocketAddr::new(from?, from_port?);
+    Some((protocol?, from, SocketAddr::new(to?, to_port?)))
+}
+
+fn message(family: Family, inner: ConntrackMessage) -> NetfilterMessage {
+    let family = match family {
+        Family::V4 => NetfilterProtoFamily::IPv4,
+        Family::V6 => NetfilterProtoFamily::IPv6,
+    };
+    NetfilterMessage::new(NetfilterHeader::new(family, 0, 0), inner)
+}
+
+/// Lists all connections of one family that have destination NAT.
+async fn list(line: &Line<NetfilterMessage>, family: Family) -> io::Result<Vec<Tracked>> {
+    let told = line
+        .list(message(family, ConntrackMessage::Get(Vec::new())))
+        .await?;
+    Ok(told.iter().filter_map(Tracked::read).collect())
+}
+
+/// Counts the active connections of each server.
+pub(super) async fn count(table: &Table) -> io::Result<Vec<u32>> {
+    let line = Line::open(NETLINK_NETFILTER)?;
+    let mut counts = vec![0; table.servers.len()];
+    let marked = |f: &Front| matches!(f, Front::Mark { .. });
+    let any_mark = table.fronts.iter().any(marked);
+    for family in Family::BOTH {
+        if !table.servers.iter().any(|s| Family::of(s.ip) == family) {
+            continue;
+        }
+        for tracked in list(&line, family).await? {
+            let is_ours = tracked.is_active && (any_mark || tracked.is_of(table));
+            let place = table.servers.iter().position(|s| tracked.is_at(s));
+            if let Some(place) = place.filter(|_| is_ours) {
+                counts[place] += 1;
+            }
+        }
+    }
+    Ok(counts)
+}
+
+/// Deletes the conntrack entries of removed servers. The client's next packet then goes to another
+/// server, which resets the connection so that the client reconnects immediately. `gone` lists the
+/// removed servers, to cover connections matched by a firewall mark.
+pub(super) async fn forget(table: &Table, family: Family, gone: &[SocketAddr]) -> io::Result<()> {
+    let line = Line::open(NETLINK_NETFILTER)?;
+    for tracked in list(&line, family).await? {
+        let stays = table.servers.iter().any(|s| tracked.is_at(s));
+        let at = |gone: &SocketAddr| {
+            gone.ip() == tracked.server.ip() && [0, tracked.server.port()].contains(&gone.port())
+        };
+        if stays || !(tracked.is_of(table) || gone.iter().any(at)) {
+            continue;
+        }
+        let name = vec![ConntrackAttribute::CtaTupleOrig(tracked.name)];
+        match line
+            .tell(message(family, ConntrackMessage::Delete(name)))
+            .await
+        {
+            // The connection has already closed.
+            Err(e) if e.raw_os_error() == Some(Errno::ENOENT as i32) => {}
+            told => told?,
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,47 @@
+//! FIFOs that receive a line for each state change, like keepalived's `lvs_notify_fifo`.
+
+use std::path::Path;
+
+use nix::errno::Errno;
+
+use crate::process::fifo::write_line;
+
+/// Writes a line to each FIFO, creating missing ones.
+pub(super) fn write(pipes: &[String], line: &str) {
+    for pipe in pipes {
+        match write_line(Path::new(pipe), line) {
+            Ok(()) => {}
+            Err(error) if error.raw_os_error() == Some(Errno::ENXIO as i32) => {
+                tracing::debug!(pipe, line, "notify FIFO has no reader");
+            }
+            Err(error) => tracing::warn!(pipe, line, %error, "failed to write to notify FIFO"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::OpenOptions;
+    use std::io::Read as _;
+    use std::os::unix::fs::OpenOptionsExt as _;
+
+    use super::*;
+
+    #[test]
+    fn fifo_writes_reach_reader_and_never_block() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("told").to_string_lossy().into_owned();
+        write(std::slice::from_ref(&path), "VS [192.0.2.100]:tcp:80 DOWN");
+        let mut options = OpenOptions::new();
+        options.read(true).custom_flags(nix::libc::O_NONBLOCK);
+        let mut reader = options.open(&path).unwrap();
+        write(&[path], "VS [192.0.2.100]:tcp:80 UP");
+        let mut text = String::new();
+        reader.read_to_string(&mut text).unwrap();
+        assert_eq!(text, "VS [192.0.2.100]:tcp:80 UP\n");
+        let plain = dir.path().join("plain");
+        std::fs::write(&plain, "").unwrap();
+        write(&[plain.to_string_lossy().into_owned()], "VS");
+        assert_eq!(std::fs::read(plain).unwrap(), b"");
+    }
+}

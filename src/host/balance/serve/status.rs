@@ -1,0 +1,168 @@
+//! Detailed status of one virtual server: which servers are down and since when, what this host
+//! lacks, and how many connections drained servers still have.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use crate::balance::dataplane::Plane;
+use crate::balance::status::Picture;
+use crate::balance::table::{Front, Method, Table};
+use crate::clock::{self, Mono};
+use crate::net::garp;
+use crate::net::link::Kernel;
+
+/// Minimum interval between duplicate address probes.
+const RIVALS_MS: u64 = 300_000;
+
+/// Result of a status query. Fields that were not queried are `None`.
+pub(super) struct Answer {
+    connections: Option<Vec<(SocketAddr, u32)>>,
+    rival: Option<Option<String>>,
+}
+
+#[derive(Debug)]
+pub(super) struct News {
+    plane: Arc<Plane>,
+    picture: Picture,
+    /// The desired kernel table.
+    table: Option<Table>,
+    /// Time of the last duplicate address probe.
+    asked: Option<Mono>,
+}
+
+impl News {
+    /// Resumes from the previous process's status.
+    pub(super) fn new(plane: Arc<Plane>, last: Picture) -> Self {
+        Self {
+            plane,
+            picture: last,
+            table: None,
+            asked: None,
+        }
+    }
+
+    pub(super) fn picture(&self) -> &Picture {
+        &self.picture
+    }
+
+    /// Records a new configuration, given as its table with all servers up.
+    pub(super) fn configured(&mut self, table: Option<&Table>) {
+        let lacks = table.map(|table| self.plane.unsupported(table));
+        self.picture.lacks = lacks.unwrap_or_default();
+    }
+
+    /// Records the desired kernel table.
+    pub(super) fn tabled(&mut self, table: &Table, is_wanted: bool) {
+        self.table = is_wanted.then(|| table.clone());
+    }
+
+    /// Updates the status after server health has changed.
+    pub(super) fn paint(&mut self, mut picture: Picture) {
+        picture.date(&self.picture, clock::wall_s());
+        picture.plane = self.plane.name().to_owned();
+        picture.lacks = std::mem::take(&mut self.picture.lacks);
+        picture.rival = self.picture.rival.take();
+        for server in picture.servers.iter_mut().filter(|it| it.drained) {
+            let mut before = self.picture.servers.iter();
+            let before = before.find(|it| it.at == server.at);
+            server.connections = before.and_then(|it| it.connections);
+        }
+        self.picture = picture;
+        self.look();
+    }
+
+    /// Rechecks the host's settings. Returns whether the status changed.
+    pub(super) fn look(&mut self) -> bool {
+        let off = self.table.as_ref().and_then(not_forwarded);
+        let mut servers = self.table.iter().flat_map(|table| &table.servers);
+        let is_direct = servers.any(|it| it.method == Method::Direct);
+        let is_new = self.picture.off != off || !is_direct && self.picture.rival.is_some();
+        self.picture.off = off;
+        if !is_direct {
+            self.picture.rival = None;
+        }
+        is_new
+    }
+
+    /// Returns a future for the slow queries, or `None` if none is due.
+    pub(super) fn ask(&mut self) -> Option<impl Future<Output = Answer> + use<>> {
+        let table = self.table.clone()?;
+        let drained = self.picture.servers.iter().any(|it| it.drained);
+        let now = Mono::now();
+        // Probe a known duplicate every time, so that a fix shows promptly.
+        let is_due =
+            self.picture.rival.is_some() || self.asked.is_none_or(|at| now.since(at) >= RIVALS_MS);
+        let direct = is_due && table.servers.iter().any(|it| it.method == Method::Direct);
+        if direct {
+            self.asked = Some(now);
+        }
+        let plane = Arc::clone(&self.plane);
+        (drained || direct).then_some(async move {
+            let counts = match drained {
+                true => plane.connections(&table).await.ok(),
+                false => None,
+            };
+            let servers = table.servers.iter();
+            let servers = servers.map(|it| SocketAddr::new(it.ip, it.port));
+            Answer {
+                connections: counts.map(|counts| servers.zip(counts).collect()),
+                rival: match direct {
+                    true => Some(rival(&table).await),
+                    false => None,
+                },
+            }
+        })
+    }
+
+    /// Applies a query result. Returns whether the status changed.
+    pub(super) fn answered(&mut self, answer: Answer) -> bool {
+        let last = self.picture.clone();
+        if let Some(rival) = answer.rival {
+            self.picture.rival = rival;
+        }
+        if let Some(counts) = answer.connections {
+            for server in self.picture.servers.iter_mut().filter(|it| it.drained) {
+                let count = counts.iter().find(|(at, _)| *at == server.at);
+                server.connections = count.map(|(_, count)| *count);
+            }
+        }
+        self.picture != last
+    }
+}
+
+/// Returns the MAC of another host that answers ARP for the virtual address. With direct routing,
+/// real servers also hold it and would divert clients by answering.
+async fn rival(table: &Table) -> Option<String> {
+    let seen = Kernel::connect().ok()?.seen(None).await.ok()?;
+    for front in &table.fronts {
+        let Front::Address(IpAddr::V4(ip), _) = *front else {
+            continue;
+        };
+        let mut here = seen.addresses.iter();
+        let Some(here) = here.find(|it| it.ip == IpAddr::V4(ip)) else {
+            continue;
+        };
+        let link = seen.link(here.link).clone();
+        if !link.is_ethernet() {
+            continue;
+        }
+        let asked = tokio::task::spawn_blocking(move || garp::Wire::open(&link)?.who_has(ip));
+        if let Ok(Ok(Some(mac))) = asked.await {
+            return Some(garp::mac_text(&mac));
+        }
+    }
+    None
+}
+
+/// Returns the forwarding sysctl if NAT needs it and it is off, which is the kernel default.
+fn not_forwarded(table: &Table) -> Option<String> {
+    let mut servers = table.servers.iter();
+    let by_nat = servers.find(|server| server.method == Method::Nat)?;
+    let name = match by_nat.ip.is_ipv4() {
+        true => "net.ipv4.ip_forward",
+        false => "net.ipv6.conf.all.forwarding",
+    };
+    let file = format!("/proc/sys/{}", name.replace('.', "/"));
+    let is_off = std::fs::read_to_string(file).is_ok_and(|text| text.trim() == "0");
+    is_off.then(|| name.to_owned())
+}

@@ -1,0 +1,189 @@
+//! State directory of the balancer process, and how the process is found, started and killed.
+//!
+//! ```text
+//!   HA_RSCTMP/systole-VirtualServer[@NAMESPACE]/
+//!     socket       control socket for agents
+//!     process      PID file, locked while the process runs
+//!     NAME.json    parameters and server health of one virtual server
+//! ```
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use rustix::process::{Pid, Signal};
+use serde::{Deserialize, Serialize};
+
+use super::machine::Known;
+use super::status::Picture;
+use crate::ocf::{self, Env, Refusal};
+
+/// Persisted state of a virtual server, read by the next process.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) given: Env,
+    pub(super) known: Known,
+    /// Last status, which holds the failure start times.
+    #[serde(default)]
+    pub(super) picture: Picture,
+}
+
+/// State directory and network namespace of one balancer process.
+#[derive(Debug, Clone)]
+pub(super) struct Place {
+    dir: PathBuf,
+    namespace: String,
+}
+
+impl Place {
+    pub(super) fn new(env: &Env, namespace: &str) -> Result<Self, Refusal> {
+        if !namespace.is_empty() {
+            ocf::namespace(namespace)?;
+        }
+        let state = env
+            .get("HA_RSCTMP")
+            .map_or("/run/resource-agents", |dir| dir);
+        let name = match namespace {
+            "" => "systole-VirtualServer".to_owned(),
+            name => format!("systole-VirtualServer@{name}"),
+        };
+        Ok(Self {
+            dir: Path::new(state).join(name),
+            namespace: namespace.to_owned(),
+        })
+    }
+
+    pub(super) fn socket(&self) -> PathBuf {
+        self.dir.join("socket")
+    }
+
+    pub(super) fn record(&self, name: &str) -> PathBuf {
+        self.dir.join(format!("{name}.json"))
+    }
+
+    /// Enters the network namespace. Must be called before opening any socket.
+    pub(super) fn enter(&self) -> Result<(), Refusal> {
+        if self.namespace.is_empty() {
+            return Ok(());
+        }
+        ocf::enter(&self.namespace)
+    }
+
+    /// Starts a detached balancer process. It exits by itself if one is already running.
+    pub(super) fn start_process(&self) -> Result<(), Refusal> {
+        let mut command = ocf::lasting("VirtualServer", &["serve", &self.namespace]);
+        // The process belongs to no single resource and must survive when one is killed.
+        for (name, _) in std::env::vars_os() {
+            let text = name.to_string_lossy();
+            if text.starts_with("OCF_RESKEY_") || text.starts_with("OCF_RESOURCE_") {
+                command.env_remove(&name);
+            }
+        }
+        // Agents do not inherit the variable that directs logging to the journal.
+        if Path::new("/run/systemd/journal/socket").exists() {
+            command.env("JOURNAL_STREAM", "0:0");
+        }
+        let started = command.spawn().map(drop);
+        started.map_err(|error| {
+            Refusal::error(format!("failed to start the balancer process: {error}"))
+        })
+    }
+
+    /// Whether the process runs a different binary, as after an upgrade.
+    pub(super) fn is_old(&self) -> bool {
+        self.differs_in("exe")
+    }
+
+    /// Whether the process is in a deleted network namespace whose name has been reused. Call after
+    /// [`Self::enter`].
+    pub(super) fn is_lost(&self) -> bool {
+        !self.namespace.is_empty() && self.differs_in("ns/net")
+    }
+
+    /// Whether this `/proc` entry differs between the balancer process and this one.
+    fn differs_in(&self, file: &str) -> bool {
+        let of = |pid: &str| {
+            let file = fs::metadata(format!("/proc/{pid}/{file}"));
+            file.map(|it| (it.dev(), it.ino()))
+        };
+        let pid = fs::read_to_string(self.dir.join("process")).unwrap_or_default();
+        matches!((of(pid.trim()), of("self")), (Ok(theirs), Ok(ours)) if theirs != ours)
+    }
+
+    /// Kills a process that is hung, outdated or in a stale namespace.
+    pub(super) fn end_process(&self) {
+        let Ok(mut file) = File::open(self.dir.join("process")) else {
+            return;
+        };
+        let mut text = String::new();
+        // If the lock is free, no process is running and the PID may have been reused.
+        if file.try_lock().is_ok() || file.read_to_string(&mut text).is_err() {
+            return;
+        }
+        if let Some(pid) = text.trim().parse().ok().and_then(Pid::from_raw) {
+            let _ = rustix::process::kill_process(pid, Signal::KILL);
+        }
+    }
+
+    /// Locks the state directory while the returned file is open. Returns `None` if another process
+    /// holds it.
+    pub(super) fn take(&self) -> io::Result<Option<File>> {
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&self.dir)?;
+        let path = self.dir.join("process");
+        let mut file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(0o600)
+            .open(path)?;
+        if file.try_lock().is_err() {
+            return Ok(None);
+        }
+        file.set_len(0)?;
+        write!(file, "{}", std::process::id())?;
+        match fs::remove_file(self.socket()) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => Ok(Some(file)),
+        }
+    }
+
+    /// Loads the state saved by the previous process.
+    pub(super) fn records(&self) -> Vec<(String, Record)> {
+        let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
+        entries
+            .filter_map(|entry| {
+                let path = entry.path();
+                let name = path.file_name()?.to_str()?.strip_suffix(".json")?.to_owned();
+                let read = fs::read(&path).map_err(|error| error.to_string());
+                match read.and_then(|bytes| serde_json::from_slice(&bytes).map_err(|error| error.to_string())) {
+                    Ok(record) => Some((name, record)),
+                    Err(error) => {
+                        tracing::error!(file = %path.display(), error, "failed to read the saved state of a virtual server");
+                        None
+                    }
+                }
+            })
+            .collect()
+    }
+
+    pub(super) fn keep(&self, name: &str, record: &Record) -> io::Result<()> {
+        let path = self.record(name);
+        let new = path.with_extension("new");
+        let mut file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&new)?;
+        file.write_all(&serde_json::to_vec(record)?)?;
+        fs::rename(&new, path)
+    }
+
+    pub(super) fn forget(&self, name: &str) {
+        let _ = fs::remove_file(self.record(name));
+    }
+}

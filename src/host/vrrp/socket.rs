@@ -1,0 +1,264 @@
+//! Raw sockets for sending and receiving adverts on one interface.
+
+use std::io::{self, Read};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
+use std::os::fd::AsRawFd;
+
+use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrIn6, recvmsg, setsockopt, sockopt};
+use socket2::{Domain, InterfaceIndexOrAddress, Protocol, SockAddr, Socket, Type};
+use tokio::io::unix::AsyncFd;
+
+use super::packet::{AH, Advert, Checksum, Datagram, Envelope, TRAFFIC_CLASS, VRRP};
+use super::param::Param;
+use super::timer::watched;
+use crate::net::SeenLink;
+
+/// `IPPROTO_RAW`: packets are sent with their IP header.
+const WITH_HEADER: i32 = 255;
+
+/// Advert sockets of one interface.
+pub(super) struct Wire {
+    from: IpAddr,
+    /// Destinations: the multicast group or all peers.
+    to: Vec<IpAddr>,
+    ttl: u8,
+    link: u32,
+    sender: Socket,
+    receiver: AsyncFd<Socket>,
+    /// Socket for AH adverts, which use another IP protocol. Open even without a password, to
+    /// report the mismatch.
+    signed: Option<AsyncFd<Socket>>,
+    number: u32,
+    buffer: Vec<u8>,
+}
+
+impl Wire {
+    /// Opens the sockets and joins the group. `home` is the interface that carries the virtual
+    /// addresses.
+    ///
+    /// # Errors
+    /// Returns the kernel's error.
+    pub(super) fn open(
+        param: &Param,
+        link: &SeenLink,
+        home: &SeenLink,
+        from: IpAddr,
+    ) -> io::Result<Self> {
+        let group = param.peers.is_empty().then_some(param.group);
+        let (sender, receiver, signed) = match from {
+            IpAddr::V4(_) => {
+                let sender = Socket::new(Domain::IPV4, Type::RAW, Some(WITH_HEADER.into()))?;
+                sender.set_header_included_v4(true)?;
+                sender.set_multicast_loop_v4(false)?;
+                // Send from the virtual MAC, if any, so that switches learn its port.
+                sender.bind_device(Some(home.name.as_bytes()))?;
+                let receiver = receiver_v4(VRRP, group, link)?;
+                (sender, receiver, Some(receiver_v4(AH, group, link)?))
+            }
+            IpAddr::V6(ip) => {
+                let socket = socket_v6(param, group, link, ip)?;
+                (socket.try_clone()?, socket, None)
+            }
+        };
+        Ok(Self {
+            from,
+            to: group.map_or_else(|| param.peers.clone(), |group| vec![group]),
+            ttl: param.ttl,
+            link: link.index,
+            sender,
+            receiver: watched(receiver)?,
+            signed: signed.map(watched).transpose()?,
+            // Start from the clock: peers drop AH packets whose sequence number does not increase,
+            // even across a restart.
+            number: crate::clock::wall_s() as u32,
+            buffer: vec![0; 4096],
+        })
+    }
+
+    /// Returns the source address of adverts.
+    pub(super) fn from(&self) -> IpAddr {
+        self.from
+    }
+
+    /// Sends an advert to all destinations.
+    ///
+    /// # Errors
+    /// Returns the last failure, after trying every destination.
+    pub(super) fn send(
+        &mut self,
+        advert: &Advert,
+        form: Checksum,
+        ah_password: Option<&str>,
+    ) -> io::Result<()> {
+        let mut outcome = Ok(());
+        // Use one number for all peers. One per peer would outrun the clock, from which the next
+        // speaker starts counting.
+        self.number = self.number.wrapping_add(1);
+        for to in &self.to {
+            let message = advert.message(self.from, *to, form);
+            let sent = match (self.from, to) {
+                (IpAddr::V4(from), IpAddr::V4(to)) => {
+                    let envelope = Envelope {
+                        from,
+                        to: *to,
+                        ttl: self.ttl,
+                        number: self.number,
+                        ah_password,
+                    };
+                    let to = SocketAddr::new((*to).into(), 0);
+                    self.sender
+                        .send_to(&envelope.around(&message), &SockAddr::from(to))
+                }
+                (_, IpAddr::V6(to)) => {
+                    let to = SocketAddrV6::new(*to, 0, 0, self.link);
+                    self.sender.send_to(&message, &SockAddr::from(to))
+                }
+                (IpAddr::V6(_), IpAddr::V4(_)) => {
+                    unreachable!("parameters have one IP version")
+                }
+            };
+            if let Err(error) = sent {
+                outcome = Err(error);
+            }
+        }
+        outcome
+    }
+
+    /// Waits until something may have arrived.
+    pub(super) async fn readable(&self) -> io::Result<()> {
+        tokio::select! {
+            ready = self.receiver.readable() => drop(ready?),
+            ready = async {
+                match &self.signed {
+                    Some(signed) => signed.readable().await,
+                    None => std::future::pending().await,
+                }
+            } => drop(ready?),
+        }
+        Ok(())
+    }
+
+    /// Returns the next packet, if any. Malformed IP packets are discarded.
+    pub(super) fn next(&mut self) -> Option<Datagram<'_>> {
+        if self.from.is_ipv6() {
+            let (from, to, hop_limit, len) = self
+                .receiver
+                .try_io_now(|socket| read_v6(socket, &mut self.buffer))?;
+            return Some(Datagram::v6(from, to, hop_limit, &self.buffer[..len]));
+        }
+        let read = |socket: &Socket, buffer: &mut [u8]| {
+            let mut socket = socket;
+            socket.read(buffer)
+        };
+        let len = match self
+            .receiver
+            .try_io_now(|socket| read(socket, &mut self.buffer))
+        {
+            Some(len) => len,
+            None => self
+                .signed
+                .as_ref()?
+                .try_io_now(|socket| read(socket, &mut self.buffer))?,
+        };
+        Datagram::v4(&self.buffer[..len]).ok()
+    }
+}
+
+/// A single non-blocking read that clears the runtime's readiness if there is no data.
+trait TryNow {
+    fn try_io_now<T>(&self, read: impl FnOnce(&Socket) -> io::Result<T>) -> Option<T>;
+}
+
+impl TryNow for AsyncFd<Socket> {
+    fn try_io_now<T>(&self, read: impl FnOnce(&Socket) -> io::Result<T>) -> Option<T> {
+        let mut ready = futures_util::FutureExt::now_or_never(self.readable())?.ok()?;
+        ready.try_io(|fd| read(fd.get_ref())).ok()?.ok()
+    }
+}
+
+fn receiver_v4(protocol: u8, group: Option<IpAddr>, link: &SeenLink) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::IPV4, Type::RAW, Some(i32::from(protocol).into()))?;
+    socket.set_nonblocking(true)?;
+    socket.bind_device(Some(link.name.as_bytes()))?;
+    // Another local program may have joined the group; a unicast speaker must not receive its
+    // traffic.
+    socket.set_multicast_all_v4(false)?;
+    if let Some(IpAddr::V4(group)) = group {
+        socket.join_multicast_v4_n(&group, &InterfaceIndexOrAddress::Index(link.index))?;
+    }
+    Ok(socket)
+}
+
+fn socket_v6(
+    param: &Param,
+    group: Option<IpAddr>,
+    link: &SeenLink,
+    from: Ipv6Addr,
+) -> io::Result<Socket> {
+    let protocol = Protocol::from(i32::from(VRRP));
+    let socket = Socket::new(Domain::IPV6, Type::RAW, Some(protocol))?;
+    socket.set_nonblocking(true)?;
+    socket.bind_device(Some(link.name.as_bytes()))?;
+    socket.bind(&SocketAddrV6::new(from, 0, 0, link.index).into())?;
+    socket.set_tclass_v6(u32::from(TRAFFIC_CLASS))?;
+    socket.set_multicast_if_v6(link.index)?;
+    socket.set_multicast_hops_v6(u32::from(param.ttl))?;
+    socket.set_unicast_hops_v6(u32::from(param.ttl))?;
+    socket.set_multicast_loop_v6(false)?;
+    socket.set_multicast_all_v6(false)?;
+    setsockopt(&socket, sockopt::Ipv6RecvHopLimit, &true)?;
+    setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?;
+    if let Some(IpAddr::V6(group)) = group {
+        socket.join_multicast_v6(&group, link.index)?;
+    }
+    Ok(socket)
+}
+
+fn read_v6(socket: &Socket, buffer: &mut [u8]) -> io::Result<(Ipv6Addr, Ipv6Addr, u8, usize)> {
+    let mut space = nix::cmsg_space!(nix::libc::in6_pktinfo, nix::libc::c_int);
+    let mut slices = [io::IoSliceMut::new(buffer)];
+    let message = recvmsg::<SockaddrIn6>(
+        socket.as_raw_fd(),
+        &mut slices,
+        Some(&mut space),
+        MsgFlags::empty(),
+    )?;
+    let (mut to, mut hop_limit) = (Ipv6Addr::UNSPECIFIED, 0);
+    for control in message.cmsgs()? {
+        match control {
+            ControlMessageOwned::Ipv6PacketInfo(info) => to = info.ipi6_addr.s6_addr.into(),
+            ControlMessageOwned::Ipv6HopLimit(limit) => {
+                hop_limit = u8::try_from(limit).unwrap_or(0);
+            }
+            _ => {}
+        }
+    }
+    let from = message.address.map(|address| address.ip());
+    let from = from.ok_or(io::ErrorKind::InvalidData)?;
+    Ok((from, to, hop_limit, message.bytes))
+}
+
+/// Returns the source address of adverts: the configured one, or the interface's first non-virtual
+/// address.
+pub(super) fn source(
+    param: &Param,
+    link: &SeenLink,
+    addresses: &[crate::net::SeenAddress],
+) -> Option<IpAddr> {
+    let is_virtual = |ip: IpAddr| param.all().any(|address| address.ip == ip);
+    // Unicast peers may be off-link.
+    let wants_local = match param.peers.first() {
+        Some(IpAddr::V6(peer)) => peer.is_unicast_link_local(),
+        _ => true,
+    };
+    param.source.or_else(|| {
+        addresses
+            .iter()
+            .filter(|a| a.link == link.index && !is_virtual(a.ip) && !a.tentative)
+            .map(|a| a.ip)
+            .find(|ip| match ip {
+                IpAddr::V4(_) => param.is_v4,
+                IpAddr::V6(ip) => !param.is_v4 && ip.is_unicast_link_local() == wants_local,
+            })
+    })
+}

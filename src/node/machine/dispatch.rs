@@ -1,0 +1,209 @@
+//! What coordinator and executor want done, turned into what is done where: orders for the executor here or for a peer's,
+//! writes and results for raft or for the overlay, requests for the fencer.
+
+use super::{Effect, Machine, Now};
+use crate::cib::{self, Command};
+use crate::coordinator::{self, Authority, Deed};
+use crate::executor;
+use crate::fencer;
+use crate::node::convert::{self, COORDINATOR};
+use crate::node::reports::{self, Batch};
+use crate::presence;
+use crate::terms::{NodeId, NodeName, Term, TransitionKey};
+
+impl Machine {
+    pub(super) fn on_coordinator(
+        &mut self,
+        now: &Now,
+        effect: coordinator::Effect,
+        effects: &mut Vec<Effect>,
+    ) {
+        use coordinator::Effect as Wanted;
+        if effect.needs_authority() && self.unheard > 0 {
+            let text = format!("decided under an authority that is gone: {effect:?}");
+            effects.push(Effect::Say(tracing::Level::DEBUG, text));
+            return;
+        }
+        match effect {
+            Wanted::Heard => self.unheard = self.unheard.saturating_sub(1),
+            // Not as soon as presence knows it: orders that were decided before are under way to here.
+            Wanted::Life(node, life) => effects.push(Effect::Life(node, life)),
+            Wanted::Order(node, order) => self.order(node, &order, effects),
+            Wanted::Tell(node, key, deed) => self.tell(node, key, deed, effects),
+            Wanted::Through(host, node, key, deed) => {
+                if let Some(command) = convert::deed_command(self.term(), key, deed) {
+                    self.through(host, node, self.term(), command, effects);
+                }
+            }
+            Wanted::Fence {
+                key,
+                term,
+                target,
+                action,
+                timeout_ms,
+                delay_ms,
+            } => {
+                let request =
+                    convert::fence_request(&key, term, target, action, timeout_ms, delay_ms);
+                // Its watchdog may have to do it, and how long that takes hangs on its lease.
+                if self.watchdogs.contains_key(&request.target) {
+                    self.configure_fencer_now(now, effects);
+                }
+                let command = Box::new(fencer::Command::Fence(request));
+                effects.push(Effect::Fencer(fencer::Event::Command(command)));
+            }
+            Wanted::Withdraw(name) => effects.push(Effect::Fencer(fencer::Event::Withdraw(name))),
+            Wanted::HandOver if self.alone => {}
+            Wanted::HandOver => effects.push(Effect::HandOver),
+            Wanted::Condemn(node, life) => {
+                let condemned = presence::Event::Condemned(node, life);
+                effects.push(Effect::Presence(condemned));
+            }
+            Wanted::Write(id, command) => self.write(now, id, command, effects),
+            Wanted::Settled { transition } => {
+                let text = format!("nothing to do after transition {transition}");
+                effects.push(Effect::Say(tracing::Level::INFO, text));
+            }
+            Wanted::Say(text) => effects.push(Effect::Say(tracing::Level::INFO, text)),
+            Wanted::Plan { .. } | Wanted::Walked { .. } => {}
+        }
+    }
+
+    fn order(&self, node: NodeId, order: &coordinator::Order, effects: &mut Vec<Effect>) {
+        let Some(command) = convert::executor_command(order) else {
+            let key = &order.action.key;
+            let text = format!("action {key} is nothing that an executor can do");
+            effects.push(Effect::Say(tracing::Level::ERROR, text));
+            return;
+        };
+        match (&order.action.router, &order.action.node) {
+            (Some(_), Some(remote)) => {
+                self.through(node, remote.name.clone(), order.term, command, effects);
+            }
+            _ => self.command(node, order.term, command, effects),
+        }
+    }
+
+    fn tell(&self, node: NodeId, key: TransitionKey, deed: Deed, effects: &mut Vec<Effect>) {
+        match deed {
+            Deed::Shutdown if node == self.settings.me => effects.push(Effect::MayLeave),
+            Deed::Shutdown => effects.push(Effect::Dismiss(node, self.term())),
+            deed => {
+                if let Some(command) = convert::deed_command(self.term(), key, deed) {
+                    self.command(node, self.term(), command, effects);
+                }
+            }
+        }
+    }
+
+    fn command(
+        &self,
+        to: NodeId,
+        term: Term,
+        command: executor::Command,
+        effects: &mut Vec<Effect>,
+    ) {
+        effects.push(if to == self.settings.me {
+            Effect::Executor(executor::Event::Command(Box::new(command)))
+        } else {
+            let remote = None;
+            Effect::Order {
+                to,
+                remote,
+                term,
+                command,
+            }
+        });
+    }
+
+    /// An order for a remote node: given to the connection, which is here or at another member.
+    fn through(
+        &self,
+        host: NodeId,
+        node: NodeName,
+        term: Term,
+        command: executor::Command,
+        effects: &mut Vec<Effect>,
+    ) {
+        effects.push(if host == self.settings.me {
+            Effect::OrderRemote(node, command)
+        } else {
+            Effect::Order {
+                to: host,
+                remote: Some(node),
+                term,
+                command,
+            }
+        });
+    }
+
+    fn write(
+        &mut self,
+        now: &Now,
+        id: coordinator::WriteId,
+        command: Command,
+        effects: &mut Vec<Effect>,
+    ) {
+        let command = self.signed(now, command);
+        if self.alone {
+            let result = self.write_overlay(now, &command, effects);
+            let written = coordinator::Event::Written { id, result };
+            effects.push(Effect::Coordinator(written));
+            return;
+        }
+        let term = match self.authority {
+            Authority::Leader(term) => Some(term),
+            Authority::None | Authority::Alone(_) => None,
+        };
+        effects.push(Effect::Write(id, term, command));
+    }
+
+    pub(super) fn signed(&self, now: &Now, command: Command) -> Command {
+        let origin = cib::Origin {
+            node: self.settings.name.to_string(),
+            client: COORDINATOR.into(),
+            ..cib::Origin::default()
+        };
+        command.from(origin).at(now.wall_s)
+    }
+
+    pub(super) fn on_reports(
+        &mut self,
+        now: &Now,
+        reports: Vec<executor::Report>,
+        effects: &mut Vec<Effect>,
+    ) {
+        for key in reports::done(&reports) {
+            let done = coordinator::Event::Done(key.clone());
+            effects.push(Effect::Coordinator(done));
+        }
+        for (key, why) in reports::not_done(&reports) {
+            let text = format!("not carried out: {why}");
+            effects.push(Effect::Say(tracing::Level::INFO, text));
+            effects.push(Effect::NotDone {
+                key: key.clone(),
+                why: format!("{why} on {}", self.settings.name),
+                alone: self.alone,
+            });
+        }
+        if !self.alone {
+            effects.push(Effect::Record(self.knowledge.life, reports));
+            return;
+        }
+        let mut waiting = reports.into();
+        let (me, name) = (self.settings.me, self.settings.name.clone());
+        while let Some(batch) = Batch::next(&mut waiting, me, &name) {
+            let Some(command) = batch.command(&self.cib, None) else {
+                continue;
+            };
+            let command = self.signed(now, command);
+            let written = self.write_overlay(now, &command, effects);
+            if let Err(why) = &written {
+                let text = format!("a result could not be recorded: {why}");
+                effects.push(Effect::Say(tracing::Level::ERROR, text));
+            }
+            let told = batch.confirmations(written.is_ok());
+            effects.extend(told.map(Effect::Executor));
+        }
+    }
+}

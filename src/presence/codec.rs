@@ -1,0 +1,383 @@
+//! How the words of presence travel. Until the cluster's language has promises they are what older releases know, postcard in
+//! a frame; promises are messages with numbered fields (`proto/lease.proto`), and their frames are marked. Both may come over
+//! one connection, for nodes hear of a new level one after the other.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use prost::Message;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use uuid::Uuid;
+
+use super::quorum_lease::Roll;
+use super::types::{Answer, Event, Grant, Question, Refusal, Renewal, Startup, Word};
+use crate::terms::{Disks, NodeId, Pledge, Term};
+use crate::wire::lease;
+
+/// Set in the length of a frame that holds a message with numbered fields.
+const NUMBERED: u16 = 1 << 15;
+/// Largest message of the older form, which is a few dozen bytes.
+const MAX_OLD: usize = 512;
+
+/// What a node asks.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Asked {
+    Renewal(Renewal),
+    Question(Question),
+}
+
+/// What it is answered.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Answered {
+    Grant(Grant),
+    Answer(Answer),
+}
+
+impl Asked {
+    /// Whose name it bears.
+    pub(super) fn node(&self) -> NodeId {
+        match self {
+            Self::Renewal(renewal) => renewal.node,
+            Self::Question(question) => question.node,
+        }
+    }
+
+    pub(super) fn event(self) -> Event {
+        match self {
+            Self::Renewal(renewal) => Event::Renewal(renewal),
+            Self::Question(question) => Event::Question(question),
+        }
+    }
+}
+
+impl Answered {
+    pub(super) fn event(self, from: NodeId) -> Event {
+        match self {
+            Self::Grant(grant) => Event::Grant { from, grant },
+            Self::Answer(answer) => Event::Answer { from, answer },
+        }
+    }
+}
+
+/// What can be put into a frame.
+pub(super) trait Form: Sized {
+    /// The mark of the frame, and what is in it.
+    fn write(&self) -> io::Result<(u16, Vec<u8>)>;
+    fn read_old(body: &[u8]) -> io::Result<Self>;
+    fn read_numbered(body: &[u8]) -> io::Result<Self>;
+}
+
+impl Form for Asked {
+    fn write(&self) -> io::Result<(u16, Vec<u8>)> {
+        match self {
+            Self::Renewal(renewal) => {
+                let body = postcard::to_stdvec(renewal).map_err(io::Error::other)?;
+                Ok((0, body))
+            }
+            Self::Question(question) => Ok((NUMBERED, from_question(question).encode_to_vec())),
+        }
+    }
+
+    fn read_old(body: &[u8]) -> io::Result<Self> {
+        let renewal = postcard::from_bytes(body).map_err(io::Error::other)?;
+        Ok(Self::Renewal(renewal))
+    }
+
+    fn read_numbered(body: &[u8]) -> io::Result<Self> {
+        let question = lease::Question::decode(body).map_err(io::Error::other)?;
+        Ok(Self::Question(to_question(question)))
+    }
+}
+
+impl Form for Answered {
+    fn write(&self) -> io::Result<(u16, Vec<u8>)> {
+        match self {
+            Self::Grant(grant) => {
+                let body = postcard::to_stdvec(grant).map_err(io::Error::other)?;
+                Ok((0, body))
+            }
+            Self::Answer(answer) => Ok((NUMBERED, from_answer(answer).encode_to_vec())),
+        }
+    }
+
+    fn read_old(body: &[u8]) -> io::Result<Self> {
+        let grant = postcard::from_bytes(body).map_err(io::Error::other)?;
+        Ok(Self::Grant(grant))
+    }
+
+    fn read_numbered(body: &[u8]) -> io::Result<Self> {
+        let answer = lease::Answer::decode(body).map_err(io::Error::other)?;
+        Ok(Self::Answer(to_answer(answer)))
+    }
+}
+
+/// Writes one frame.
+pub(super) async fn send<W: AsyncWriteExt + Unpin>(to: &mut W, word: &impl Form) -> io::Result<()> {
+    let (mark, body) = word.write()?;
+    let length = u16::try_from(body.len()).ok().filter(|n| n & NUMBERED == 0);
+    let length = length.ok_or_else(|| too_long(body.len()))?;
+    let mut frame = Vec::with_capacity(body.len() + 2);
+    frame.extend_from_slice(&(length | mark).to_be_bytes());
+    frame.extend_from_slice(&body);
+    to.write_all(&frame).await?;
+    to.flush().await
+}
+
+/// Reads one frame.
+pub(super) async fn receive<T: Form>(from: &mut (impl AsyncReadExt + Unpin)) -> io::Result<T> {
+    let head = from.read_u16().await?;
+    let length = usize::from(head & !NUMBERED);
+    let is_numbered = head & NUMBERED != 0;
+    if !is_numbered && length > MAX_OLD {
+        return Err(too_long(length));
+    }
+    let mut body = vec![0; length];
+    from.read_exact(&mut body).await?;
+    match is_numbered {
+        true => T::read_numbered(&body),
+        false => T::read_old(&body),
+    }
+}
+
+fn too_long(length: usize) -> io::Error {
+    io::Error::other(format!("a presence message of {length} bytes"))
+}
+
+fn from_question(question: &Question) -> lease::Question {
+    let life = |(node, life): &(NodeId, u64)| lease::Life {
+        node: node.0,
+        life: *life,
+    };
+    let suspicion = |(node, silent_ms): &(NodeId, u64)| lease::Suspicion {
+        node: node.0,
+        silent_ms: *silent_ms,
+    };
+    lease::Question {
+        suspects: question.suspects.iter().map(suspicion).collect(),
+        node: question.node.0,
+        life: question.life,
+        number: question.number,
+        heard: question.heard,
+        term: question.term.0,
+        roll: Some(from_roll(question.roll)),
+        wanted_ms: question.wanted_ms,
+        word: Some(from_word(question.word)),
+        doubts: question.doubts.iter().map(|node| node.0).collect(),
+        dead: question.dead.iter().map(life).collect(),
+    }
+}
+
+fn to_question(question: lease::Question) -> Question {
+    let suspects = question.suspects.iter();
+    Question {
+        suspects: suspects.map(|it| (NodeId(it.node), it.silent_ms)).collect(),
+        node: NodeId(question.node),
+        life: question.life,
+        number: question.number,
+        heard: question.heard,
+        term: Term(question.term),
+        roll: to_roll(question.roll),
+        wanted_ms: question.wanted_ms,
+        word: question.word.map(to_word).unwrap_or_default(),
+        doubts: question.doubts.into_iter().map(NodeId).collect(),
+        dead: question
+            .dead
+            .into_iter()
+            .map(|dead| (NodeId(dead.node), dead.life))
+            .collect(),
+    }
+}
+
+fn from_answer(answer: &Answer) -> lease::Answer {
+    let refusal = |refusal: &Refusal| lease::Refusal {
+        node: refusal.node.0,
+        ends_in_ms: refusal.ends_in_ms,
+        said: refusal.said.map(|(word, _)| from_word(word)),
+        said_ago_ms: refusal.said.map_or(0, |(_, ago_ms)| ago_ms),
+        renewed_ago_ms: refusal.renewed_ago_ms,
+    };
+    let set = |set: &BTreeSet<NodeId>| lease::VoterSet {
+        nodes: set.iter().map(|node| node.0).collect(),
+    };
+    lease::Answer {
+        number: answer.number,
+        term: answer.term.0,
+        promise_ms: answer.promise_ms,
+        is_over: answer.is_over,
+        refusals: answer.refusals.iter().map(refusal).collect(),
+        roll: Some(from_roll(answer.roll)),
+        voters: answer.voters.iter().map(set).collect(),
+    }
+}
+
+fn to_answer(answer: lease::Answer) -> Answer {
+    let refusal = |refusal: lease::Refusal| Refusal {
+        node: NodeId(refusal.node),
+        ends_in_ms: refusal.ends_in_ms,
+        said: refusal
+            .said
+            .map(|word| (to_word(word), refusal.said_ago_ms)),
+        renewed_ago_ms: refusal.renewed_ago_ms,
+    };
+    let set = |set: lease::VoterSet| set.nodes.into_iter().map(NodeId).collect();
+    Answer {
+        number: answer.number,
+        term: Term(answer.term),
+        promise_ms: answer.promise_ms,
+        is_over: answer.is_over,
+        refusals: answer.refusals.into_iter().map(refusal).collect(),
+        roll: to_roll(answer.roll),
+        voters: answer.voters.into_iter().map(set).collect(),
+    }
+}
+
+pub(super) fn from_roll(roll: Roll) -> lease::Roll {
+    lease::Roll {
+        term: roll.term,
+        index: roll.index,
+    }
+}
+
+pub(super) fn to_roll(roll: Option<lease::Roll>) -> Roll {
+    roll.map_or_else(Roll::default, |roll| Roll {
+        term: roll.term,
+        index: roll.index,
+    })
+}
+
+fn from_word(word: Word) -> lease::Word {
+    lease::Word {
+        pledge: word.pledge.map(|pledge| lease::Pledge {
+            lets_go: pledge.lets_go,
+            watchdog_ms: pledge.watchdog_ms,
+            disks: from_disks(pledge.disks),
+        }),
+        drift_ms: word.drift_ms,
+        stop_ms: word.stop_ms,
+        suspect_ms: word.suspect_ms,
+        loss_ms: word.loss_ms,
+        boot: word.startup.boot,
+        resumed: word.startup.resumed,
+    }
+}
+
+fn from_disks(disks: Disks) -> Vec<Vec<u8>> {
+    let ids = disks.all().map(|id| id.unwrap_or(Uuid::max()));
+    ids.map(|id| id.as_bytes().to_vec()).collect()
+}
+
+/// What is no name of a disk counts as one that can't be read.
+fn to_disks(disks: &[Vec<u8>]) -> Disks {
+    let id = |bytes: &Vec<u8>| Uuid::from_slice(bytes).ok().filter(|id| !id.is_max());
+    Disks::new(disks.iter().map(id))
+}
+
+fn to_word(word: lease::Word) -> Word {
+    Word {
+        pledge: word.pledge.map(|pledge| Pledge {
+            lets_go: pledge.lets_go,
+            watchdog_ms: pledge.watchdog_ms,
+            disks: to_disks(&pledge.disks),
+        }),
+        drift_ms: word.drift_ms,
+        stop_ms: word.stop_ms,
+        suspect_ms: word.suspect_ms,
+        loss_ms: word.loss_ms,
+        startup: Startup {
+            boot: word.boot,
+            resumed: word.resumed,
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WORD: Word = Word {
+        pledge: Some(Pledge {
+            lets_go: true,
+            watchdog_ms: 5_000,
+            disks: Disks::NONE,
+        }),
+        drift_ms: 100,
+        stop_ms: 500,
+        suspect_ms: 950,
+        loss_ms: 5_000,
+        startup: Startup {
+            boot: 99,
+            resumed: true,
+        },
+    };
+
+    async fn travelled<T: Form>(word: &T) -> (Vec<u8>, T) {
+        let mut frame = Vec::new();
+        send(&mut frame, word).await.expect("fits into a frame");
+        let read = receive(&mut frame.as_slice()).await.expect("is understood");
+        (frame, read)
+    }
+
+    #[tokio::test]
+    async fn promises_arrive_as_they_were_said() {
+        let roll = Roll { term: 3, index: 77 };
+        let question = Asked::Question(Question {
+            node: NodeId(2),
+            life: u64::MAX,
+            number: 9_000,
+            heard: 8_900,
+            term: Term(4),
+            roll,
+            wanted_ms: 10_000,
+            word: WORD,
+            doubts: vec![NodeId(1), NodeId(3)],
+            dead: vec![(NodeId(3), 17)],
+            suspects: vec![(NodeId(4), 4_800)],
+        });
+        assert_eq!(travelled(&question).await.1, question);
+        let refusal = |node, ends_in_ms, said| Refusal {
+            node: NodeId(node),
+            ends_in_ms,
+            said,
+            renewed_ago_ms: said.map(|_| 0),
+        };
+        let disks = Disks::new([Some(Uuid::from_u128(7)), None]);
+        let obeys = Word {
+            pledge: WORD.pledge.map(|pledge| Pledge { disks, ..pledge }),
+            ..WORD
+        };
+        let answer = Answered::Answer(Answer {
+            number: 9_000,
+            term: Term(4),
+            promise_ms: 10_000,
+            is_over: true,
+            roll,
+            voters: vec![[1, 2].map(NodeId).into(), [2, 3].map(NodeId).into()],
+            refusals: vec![refusal(1, -700, Some((obeys, 40))), refusal(3, 9_999, None)],
+        });
+        assert_eq!(travelled(&answer).await.1, answer);
+    }
+
+    #[tokio::test]
+    async fn what_older_releases_say_stays_as_it_was() {
+        let renewal = Asked::Renewal(Renewal {
+            term: Term(2),
+            node: NodeId(3),
+            incarnation: 300,
+            ask: 5,
+            echo: Some(4),
+            pledge: WORD.pledge,
+        });
+        let (frame, read) = travelled(&renewal).await;
+        assert_eq!(read, renewal);
+        assert_eq!(frame, [0, 11, 2, 3, 172, 2, 5, 1, 4, 1, 1, 136, 39]);
+        let grant = Answered::Grant(Grant {
+            term: Term(2),
+            ask: 5,
+            grant: 6,
+            valid_ms: 1_100,
+        });
+        let (frame, read) = travelled(&grant).await;
+        assert_eq!(read, grant);
+        assert_eq!(frame, [0, 5, 2, 5, 6, 204, 8]);
+    }
+}

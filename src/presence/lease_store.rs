@@ -1,0 +1,91 @@
+//! The file in which a voter finds its [`Note`] after a restart.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use prost::Message as _;
+use uuid::Uuid;
+
+use super::codec::{from_roll, to_roll};
+use super::quorum_lease::Note;
+use crate::files::{self, seal, unseal};
+use crate::wire::lease;
+
+/// Where the note is, and whose it is.
+#[derive(Debug, Clone)]
+pub struct Notebook {
+    path: PathBuf,
+    /// Sealed into the note, so that one of an earlier member in the same directory is none.
+    owner: String,
+}
+
+impl Notebook {
+    /// The one in a node's directory; `incarnation` was drawn when the node joined.
+    pub fn new(data: &Path, incarnation: Uuid) -> Self {
+        Self {
+            path: data.join("promises"),
+            owner: format!("promises of {incarnation}"),
+        }
+    }
+
+    /// What an earlier daemon has noted. Without a note, or with one that can't be read, this voter expects the worst.
+    pub(super) fn read(&self) -> Option<Note> {
+        let sealed = match std::fs::read(&self.path) {
+            Ok(sealed) => sealed,
+            Err(e) if e.kind() == io::ErrorKind::NotFound => return None,
+            Err(e) => return self.unreadable(&e.to_string()),
+        };
+        let content = match unseal(&self.owner, &sealed) {
+            Ok(content) => content,
+            Err(why) => return self.unreadable(&why),
+        };
+        match lease::Note::decode(content) {
+            Ok(note) => Some(Note {
+                longest_ms: note.longest_ms,
+                settled: note.settled.map(|roll| to_roll(Some(roll))),
+            }),
+            Err(e) => self.unreadable(&e.to_string()),
+        }
+    }
+
+    fn unreadable(&self, why: &str) -> Option<Note> {
+        let file = self.path.display();
+        tracing::warn!("{file} can't be read ({why}); it is written anew");
+        None
+    }
+
+    pub(super) fn write(&self, note: Note) -> io::Result<()> {
+        let content = lease::Note {
+            longest_ms: note.longest_ms,
+            settled: note.settled.map(from_roll),
+        };
+        let sealed = seal(&self.owner, &content.encode_to_vec());
+        files::replace(&self.path, &sealed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::presence::Roll;
+
+    #[test]
+    fn a_note_is_found_by_its_owner_alone_and_only_whole() {
+        let dir = tempfile::tempdir().unwrap();
+        let mine = Notebook::new(dir.path(), Uuid::from_u128(1));
+        assert_eq!(mine.read(), None);
+        for settled in [None, Some(Roll { term: 2, index: 9 })] {
+            let note = Note {
+                longest_ms: 1_100,
+                settled,
+            };
+            mine.write(note).unwrap();
+            assert_eq!(mine.read(), Some(note));
+        }
+        assert_eq!(Notebook::new(dir.path(), Uuid::from_u128(2)).read(), None);
+        let mut torn = std::fs::read(&mine.path).unwrap();
+        torn.pop();
+        std::fs::write(&mine.path, torn).unwrap();
+        assert_eq!(mine.read(), None);
+    }
+}

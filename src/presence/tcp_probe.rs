@@ -1,0 +1,94 @@
+//! Is the machine there whose daemon hung up? A kernel closes the connections of a daemon that ended, and then refuses new
+//! ones: such a node gets the time of a restart. A machine that is switched off may close them, too, on its way down; then
+//! nothing answers any more.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::net::TcpStream;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::timing::Timing;
+use super::types::Event;
+use crate::terms::NodeId;
+
+/// Attempts within one wait: TCP repeats its first packet only after a second.
+const ATTEMPTS: u32 = 3;
+
+/// Knocks for as long as a hang-up makes the leader patient, and reports a machine that is gone.
+pub(super) async fn watch(
+    node: NodeId,
+    addresses: Vec<SocketAddr>,
+    timing: Timing,
+    events: mpsc::Sender<Event>,
+) {
+    let wait = Duration::from_millis(timing.suspect_ms / 2);
+    let end = Instant::now() + Duration::from_millis(timing.lease_ms);
+    while Instant::now() < end {
+        if !answers(&addresses, wait).await {
+            tracing::debug!("node {node} hung up, and its machine does not answer any more");
+            let _ = events.send(Event::Gone(node)).await;
+            return;
+        }
+        sleep(Duration::from_millis(timing.renew_ms)).await;
+    }
+}
+
+/// Whether a kernel answers at one of these addresses, be it that nobody listens.
+async fn answers(addresses: &[SocketAddr], wait: Duration) -> bool {
+    let attempt = |address: SocketAddr, number: u32| async move {
+        sleep(wait / ATTEMPTS * number).await;
+        match TcpStream::connect(address).await {
+            Ok(_) => true,
+            Err(e) => e.kind() == std::io::ErrorKind::ConnectionRefused,
+        }
+    };
+    let attempts = addresses
+        .iter()
+        .flat_map(|address| (0..ATTEMPTS).map(|number| attempt(*address, number)));
+    let mut attempts: FuturesUnordered<_> = attempts.collect();
+    let one = async {
+        while let Some(answered) = attempts.next().await {
+            if answered {
+                return true;
+            }
+        }
+        false
+    };
+    timeout(wait, one).await.unwrap_or(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WAIT: Duration = Duration::from_millis(300);
+
+    #[tokio::test]
+    async fn a_kernel_that_refuses_is_there_and_one_that_drops_packets_is_not() {
+        let closed = {
+            let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+            listener.local_addr().expect("its address")
+        };
+        assert!(answers(&[closed], WAIT).await);
+
+        // A queue that is full: the kernel drops what comes, as a machine without power does.
+        let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
+        let full = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None)
+            .expect("a socket");
+        full.bind(&any.into()).expect("a free port");
+        full.listen(0).expect("listens");
+        let address = full.local_addr().expect("its address").as_socket();
+        let address = address.expect("of the internet");
+        let mut waiting = Vec::new();
+        while let Ok(Ok(stream)) = timeout(WAIT, TcpStream::connect(address)).await {
+            waiting.push(stream);
+        }
+        assert!(!answers(&[address], WAIT).await);
+        assert!(answers(&[address, closed], WAIT).await, "over another path");
+        assert!(!answers(&[], WAIT).await);
+    }
+}

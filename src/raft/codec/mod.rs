@@ -1,0 +1,135 @@
+//! Protobuf encoding of the Raft types (`proto/store.proto`), used on disk and between nodes from
+//! level 2 on. Older and newer releases can both read it: openraft's types and ours may change, but
+//! the messages are only extended.
+//!
+//! Inputs: values of this module and of openraft to store or send; encoded bytes.
+//! Outputs: bytes; decoded values, or an error naming what this release does not know. Unknown
+//! values are never guessed.
+//! Side effects: none.
+
+mod entry;
+mod message;
+mod response;
+mod snapshot;
+mod write;
+
+use prost::Message;
+use serde::{Serialize, de::DeserializeOwned};
+use uuid::Uuid;
+
+use crate::wire::store;
+use crate::xml::{self, Element, Limits, write::compact};
+
+/// A type with a protobuf encoding.
+pub(crate) trait Numbered: Sized {
+    /// The protobuf message type.
+    type Message: Message + Default;
+    /// Converts the value to its message.
+    fn to_message(&self) -> Self::Message;
+    /// Converts a message to a value. The error names what this release does not know.
+    fn of_message(message: Self::Message) -> Result<Self, String>;
+}
+
+pub(crate) fn encode<T: Numbered>(value: &T) -> Vec<u8> {
+    value.to_message().encode_to_vec()
+}
+
+pub(crate) fn decode<T: Numbered>(bytes: &[u8]) -> Result<T, String> {
+    let message = T::Message::decode(bytes).map_err(|e| e.to_string())?;
+    T::of_message(message)
+}
+
+/// Encoding of records and messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Form {
+    /// JSON, as used by releases that predate levels.
+    Json,
+    /// Protobuf.
+    Numbered,
+}
+
+impl Form {
+    /// Returns the format number of a store whose newest encoding is this one.
+    pub(crate) fn format(self) -> u32 {
+        match self {
+            Self::Json => 1,
+            Self::Numbered => 2,
+        }
+    }
+
+    /// Returns the encoding for a format number, or `None` if it is newer than this release.
+    pub(crate) fn of(format: u32) -> Option<Self> {
+        [Self::Json, Self::Numbered]
+            .into_iter()
+            .find(|form| form.format() == format)
+    }
+
+    pub(crate) fn write<T: Serialize + Numbered>(self, value: &T) -> Vec<u8> {
+        match self {
+            Self::Json => {
+                serde_json::to_vec(value).expect("our own types have no map with odd keys")
+            }
+            Self::Numbered => encode(value),
+        }
+    }
+}
+
+/// Decodes either encoding.
+pub(crate) fn read<T: DeserializeOwned + Numbered>(content: &[u8]) -> Result<T, String> {
+    match is_json(content) {
+        true => serde_json::from_slice(content).map_err(|e| e.to_string()),
+        false => decode(content),
+    }
+}
+
+/// Returns whether the content is JSON. A protobuf message never starts with `{` or `[`: those
+/// would be tags of the deprecated group type.
+pub(crate) fn is_json(content: &[u8]) -> bool {
+    matches!(content.first(), Some(b'{' | b'['))
+}
+
+/// Returns the format number at the start of a store or snapshot, without decoding the rest.
+pub(crate) fn format_of(bytes: &[u8]) -> Result<u32, String> {
+    let head = store::Head::decode(bytes).map_err(|e| e.to_string())?;
+    Ok(head.format)
+}
+
+pub(crate) fn head(format: u32) -> Vec<u8> {
+    store::Head { format }.encode_to_vec()
+}
+
+fn each<'a, T: Numbered + 'a>(values: impl IntoIterator<Item = &'a T>) -> Vec<T::Message> {
+    values.into_iter().map(T::to_message).collect()
+}
+
+fn all<T: Numbered>(messages: Vec<T::Message>) -> Result<Vec<T>, String> {
+    messages.into_iter().map(T::of_message).collect()
+}
+
+/// Returns a required value, or an error that names it.
+fn known<T>(value: Option<T>, what: &str) -> Result<T, String> {
+    value.ok_or_else(|| format!("it contains {what} that this release does not know"))
+}
+
+fn must<T: Numbered>(message: Option<T::Message>, what: &str) -> Result<T, String> {
+    T::of_message(known(message, what)?)
+}
+
+fn perhaps<T: Numbered>(message: Option<T::Message>) -> Result<Option<T>, String> {
+    message.map(T::of_message).transpose()
+}
+
+fn uuid(bytes: &[u8]) -> Result<Uuid, String> {
+    Uuid::from_slice(bytes).map_err(|e| e.to_string())
+}
+
+fn element(text: &str) -> Result<Element, String> {
+    xml::parse(text.as_bytes(), &Limits::STORED).map_err(|e| e.to_string())
+}
+
+fn text(element: &Element) -> String {
+    compact(element)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,214 @@
+//! Protobuf encoding of the replicated state.
+
+use std::sync::Arc;
+
+use super::super::changed_objects::{How, Touched};
+use super::super::confirmed_commit::Trial;
+use super::super::dedup::{Answered, Dedup};
+use super::super::history::{History, HistoryEntry};
+use super::super::snapshot::Saved;
+use super::super::types::{Credential, Level};
+use super::{Numbered, all, each, element, known, must, text, uuid};
+use crate::terms::NodeId;
+use crate::wire::store;
+
+impl Numbered for Saved {
+    type Message = store::State;
+
+    fn to_message(&self) -> store::State {
+        let client = |(id, it): (&uuid::Uuid, &Answered)| store::Client {
+            id: id.as_bytes().to_vec(),
+            newest: it.newest,
+            answers: it
+                .answers
+                .iter()
+                .map(|(seq, answer)| store::Answered {
+                    seq: *seq,
+                    answer: Some(answer.to_message()),
+                })
+                .collect(),
+            floor: it.floor,
+        };
+        let credential = |(id, it): &(NodeId, Credential)| store::Credential {
+            id: id.0,
+            generation: it.generation,
+            key: it.key.clone(),
+            issuer: it.issuer.clone(),
+            until_s: it.until_s,
+            trusts: it.trusts.iter().cloned().collect(),
+        };
+        store::State {
+            format: self.format,
+            level: self.level.0,
+            name: self.name.clone(),
+            uuid: self.uuid.map(|uuid| uuid.as_bytes().to_vec()),
+            cib: self.cib.clone(),
+            members: each(&self.members),
+            next_id: self.next_id.0,
+            tokens: each(&self.tokens),
+            history: Some(self.history.to_message()),
+            trial: self.trial.as_ref().map(|trial| trial.to_message()),
+            clients: self.dedup.clients.iter().map(client).collect(),
+            two_node: self.two_node,
+            credentials: self.credentials.iter().map(credential).collect(),
+            authorities: each(&self.authorities),
+        }
+    }
+
+    fn of_message(message: store::State) -> Result<Self, String> {
+        let mut dedup = Dedup::default();
+        for client in message.clients {
+            let answer = |it: store::Answered| Ok((it.seq, must(it.answer, "a response")?));
+            let answered = Answered {
+                newest: client.newest,
+                answers: client
+                    .answers
+                    .into_iter()
+                    .map(answer)
+                    .collect::<Result<_, String>>()?,
+                floor: client.floor,
+            };
+            dedup.clients.insert(uuid(&client.id)?, answered);
+        }
+        let credential = |it: store::Credential| {
+            let credential = Credential {
+                generation: it.generation,
+                key: it.key,
+                issuer: it.issuer,
+                until_s: it.until_s,
+                trusts: it.trusts.into_iter().collect(),
+            };
+            (NodeId(it.id), credential)
+        };
+        let trial = message.trial.map(Trial::of_message).transpose()?;
+        Ok(Self {
+            format: message.format,
+            name: message.name,
+            uuid: message.uuid.as_deref().map(uuid).transpose()?,
+            cib: message.cib,
+            members: all(message.members)?,
+            next_id: NodeId(message.next_id),
+            tokens: all(message.tokens)?,
+            history: Arc::new(must(message.history, "a history")?),
+            trial: trial.map(Arc::new),
+            dedup,
+            two_node: message.two_node,
+            credentials: message.credentials.into_iter().map(credential).collect(),
+            authorities: all(message.authorities)?,
+            level: Level(message.level),
+        })
+    }
+}
+
+impl Numbered for History {
+    type Message = store::History;
+
+    fn to_message(&self) -> store::History {
+        store::History {
+            newest: self.newest(),
+            entries: self.entries().map(|entry| entry.to_message()).collect(),
+        }
+    }
+
+    fn of_message(message: store::History) -> Result<Self, String> {
+        let entries: Vec<HistoryEntry> = all(message.entries)?;
+        Ok(Self::restored(message.newest, entries))
+    }
+}
+
+impl Numbered for HistoryEntry {
+    type Message = store::Changed;
+
+    fn to_message(&self) -> store::Changed {
+        store::Changed {
+            number: self.number,
+            index: self.index,
+            time_s: self.time_s,
+            node: self.node.clone(),
+            client: self.client.clone(),
+            user: self.user.clone(),
+            uid: self.uid,
+            comment: self.comment.clone(),
+            version: self.version.clone(),
+            objects: each(&self.objects),
+            patch: self.patch.as_deref().map(str::to_owned),
+            configuration: self.configuration.as_deref().map(str::to_owned),
+        }
+    }
+
+    fn of_message(message: store::Changed) -> Result<Self, String> {
+        Ok(Self {
+            number: message.number,
+            index: message.index,
+            time_s: message.time_s,
+            node: message.node,
+            client: message.client,
+            user: message.user,
+            uid: message.uid,
+            comment: message.comment,
+            version: message.version,
+            objects: all(message.objects)?,
+            patch: message.patch.map(Arc::from),
+            configuration: message.configuration.map(Arc::from),
+        })
+    }
+}
+
+impl Numbered for Touched {
+    type Message = store::Touched;
+
+    fn to_message(&self) -> store::Touched {
+        let how = match self.how {
+            How::Added => store::How::Added,
+            How::Changed => store::How::Changed,
+            How::Removed => store::How::Removed,
+        };
+        store::Touched {
+            id: self.id.clone(),
+            how: how.into(),
+        }
+    }
+
+    fn of_message(message: store::Touched) -> Result<Self, String> {
+        let how = match store::How::try_from(message.how).unwrap_or_default() {
+            store::How::Unknown => return known(None, "a change type"),
+            store::How::Added => How::Added,
+            store::How::Changed => How::Changed,
+            store::How::Removed => How::Removed,
+        };
+        Ok(Self {
+            id: message.id,
+            how,
+        })
+    }
+}
+
+impl Numbered for Trial {
+    type Message = store::Trial;
+
+    fn to_message(&self) -> store::Trial {
+        store::Trial {
+            number: self.number,
+            since_s: self.since_s,
+            until_s: self.until_s,
+            user: self.user.clone(),
+            node: self.node.clone(),
+            comment: self.comment.clone(),
+            before: text(&self.before),
+            after: text(&self.after),
+        }
+    }
+
+    fn of_message(message: store::Trial) -> Result<Self, String> {
+        Ok(Self {
+            number: message.number,
+            since_s: message.since_s,
+            until_s: message.until_s,
+            user: message.user,
+            node: message.node,
+            comment: message.comment,
+            before: element(&message.before)?,
+            after: element(&message.after)?,
+        })
+    }
+}

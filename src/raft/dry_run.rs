@@ -1,0 +1,19 @@
+//! Dry run of a cluster change. It writes nothing, so a caller that must not fill the log can be
+//! rejected here.
+
+use uuid::Uuid;
+
+use super::dedup::Dedup;
+use super::state::{State, apply};
+use super::types::{ClientWrite, ClusterChange, Outcome};
+
+impl State {
+    /// Returns the outcome that applying `change` to this state would have.
+    pub fn foresee(&self, change: &ClusterChange) -> Outcome {
+        let mut state = self.clone();
+        let write = ClientWrite::cluster(Uuid::nil(), 1, change.clone());
+        let (next, term) = (self.index + 1, self.term);
+        let (answer, _) = apply(&mut state, &mut Dedup::default(), next, term, write);
+        answer.outcome
+    }
+}

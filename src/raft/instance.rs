@@ -1,0 +1,60 @@
+//! Holder of the running openraft instance. The instance is restarted in-process when this node
+//! becomes the sole voter, because openraft cannot be reconfigured that way while it runs
+//! (`two_node`).
+
+use std::sync::{Mutex, PoisonError};
+
+use tokio::sync::watch;
+
+use super::type_config::Core;
+
+/// The current openraft instance and its generation number.
+pub(super) struct Cores {
+    core: Mutex<Core>,
+    /// Generation number: even while an instance runs, odd during a restart.
+    number: watch::Sender<u64>,
+}
+
+impl Cores {
+    pub(super) fn new(core: Core) -> Self {
+        Self {
+            core: Mutex::new(core),
+            number: watch::Sender::new(0),
+        }
+    }
+
+    /// Returns the latest instance.
+    pub(super) fn get(&self) -> Core {
+        let core = self.core.lock().unwrap_or_else(PoisonError::into_inner);
+        core.clone()
+    }
+
+    /// Returns the generation number; odd during a restart.
+    pub(super) fn number(&self) -> u64 {
+        *self.number.borrow()
+    }
+
+    /// Marks the start of a restart, before the current instance is stopped.
+    pub(super) fn begin(&self) {
+        self.number.send_modify(|number| *number |= 1);
+    }
+
+    /// Completes a restart with the new instance. `None` means that there is no replacement.
+    pub(super) fn end(&self, core: Option<Core>) {
+        if let Some(core) = core {
+            *self.core.lock().unwrap_or_else(PoisonError::into_inner) = core;
+            self.number.send_modify(|number| *number += 1);
+        } else {
+            // Callers waiting for a successor see the old, stopped instance.
+            self.number.send_modify(|number| *number -= 1);
+        }
+    }
+
+    /// Waits for the successor of the stopped instance with this generation number, if there is
+    /// one.
+    pub(super) async fn after(&self, ended: u64) -> Option<(Core, u64)> {
+        let mut number = self.number.subscribe();
+        let now = number.wait_for(|now| now % 2 == 0).await.ok().map(|n| *n)?;
+        (now > ended).then(|| (self.get(), now))
+    }
+}

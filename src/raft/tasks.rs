@@ -1,0 +1,443 @@
+//! Background tasks of a Raft node: heartbeats and elections, publishing leadership, and the
+//! leader's reconciliation of voters.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use openraft::ServerState;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::election::{Election, Step, View, would_vote};
+use super::handle::{Inner, RESIGN_MS};
+use super::membership;
+use super::network::{Message, Reply, WouldVote, ask};
+use super::type_config::{Metrics, Request, term_of};
+use super::types::{ClientWrite, ClusterChange, Error, Leadership, Member, MemberRole};
+use crate::clock::{self, Mono};
+use crate::terms::{NodeId, Term};
+
+/// Interval at which the leader reconciles voters with members while they differ.
+const MEMBERS: Duration = Duration::from_millis(200);
+
+/// Runs heartbeats and elections and publishes leadership, until Raft stops.
+pub(super) async fn run(inner: Arc<Inner>) {
+    let (mut metrics, mut number) = (inner.core().metrics(), inner.cores.number());
+    let mut stop = inner.stop.subscribe();
+    let seed = u64::from(inner.me.0) ^ inner.client.as_u64_pair().0;
+    let mut election = Election::new(inner.config.timing, seed);
+    let mut founding = false;
+    loop {
+        let now = Mono::now();
+        inner.reseat();
+        let step = if inner.two_node.open() {
+            election.step(now, inner.view())
+        } else {
+            // Raft traffic is blocked, so this node neither leads nor votes.
+            Step::Wait(now.plus(inner.config.timing.heartbeat_ms))
+        };
+        inner.publish_leadership();
+        let wake = match step {
+            Step::Wait(at) => at,
+            Step::Heartbeat(next) => {
+                // If Raft has stopped, the metrics check below detects it.
+                let _ = inner.core().trigger().heartbeat().await;
+                next
+            }
+            Step::Elect => {
+                inner.stand().await;
+                now.plus(inner.config.timing.heartbeat_ms)
+            }
+            Step::Ask => {
+                if inner.agreed().await {
+                    election.stands(Mono::now());
+                    inner.stand().await;
+                }
+                now.plus(inner.config.timing.heartbeat_ms)
+            }
+        };
+        if !founding && inner.leadership.borrow().mine && inner.state.borrow().uuid.is_none() {
+            founding = inner.config.identity.founder;
+            if founding {
+                tokio::spawn(Arc::clone(&inner).found());
+            }
+        }
+        let ended = tokio::select! {
+            changed = metrics.changed() => {
+                changed.is_err() || metrics.borrow_and_update().running_state.is_err()
+            }
+            () = sleep(wake.wait_from(Mono::now())) => false,
+            _ = stop.wait_for(|stop| *stop) => {
+                inner.leadership.send_modify(|now| now.mine = false);
+                return;
+            }
+        };
+        if ended {
+            inner.leadership.send_modify(|now| now.mine = false);
+            let Some((core, next)) = inner.cores.after(number).await else {
+                return;
+            };
+            (metrics, number) = (core.metrics(), next);
+        }
+    }
+}
+
+/// Stops Raft after the failure of a leader write that openraft considers written. openraft sees
+/// the error only on its next write, so this triggers one.
+pub(super) async fn end_with_the_disk(inner: Arc<Inner>) {
+    let mut stop = inner.stop.subscribe();
+    let failed = tokio::select! {
+        () = inner.log.disk().failed() => true,
+        _ = stop.wait_for(|stop| *stop) => false,
+    };
+    if failed {
+        // A rejected entry stops a leader, and a rejected vote stops any other node. Errors are
+        // ignored: they mean that Raft has already stopped.
+        let _ = inner.core().client_write(Request(Vec::new())).await;
+        let _ = inner.core().trigger().elect().await;
+    }
+}
+
+/// Logs once when the disk stalls and once when it recovers. A leader whose disk makes no progress
+/// for one lease period stops sending (`network.rs`), so another node takes over.
+pub(super) async fn name_a_hanging_disk(inner: Arc<Inner>) {
+    let mut stop = inner.stop.subscribe();
+    let patience_ms = inner.config.timing.lease_ms;
+    let mut hung_ms = 0;
+    loop {
+        let busy_ms = inner.log.disk().busy_ms(Mono::now());
+        if busy_ms > patience_ms && hung_ms == 0 {
+            tracing::error!(
+                "a disk write in {} has been stalled for {busy_ms} ms: until it completes, this \
+                 node cannot lead or acknowledge log entries; check dmesg",
+                inner.config.dir.display()
+            );
+        } else if busy_ms <= patience_ms && hung_ms > 0 {
+            tracing::warn!("the disk has recovered after stalling for at least {hung_ms} ms");
+            hung_ms = 0;
+        }
+        if busy_ms > patience_ms {
+            hung_ms = busy_ms;
+        }
+        tokio::select! {
+            () = sleep(Duration::from_millis(patience_ms)) => {}
+            _ = stop.wait_for(|stop| *stop) => return,
+        }
+    }
+}
+
+/// On the leader, reconciles Raft's voters with the members. On every node, passes member changes
+/// to the transport.
+pub(super) async fn keep_members(inner: Arc<Inner>) {
+    let mut state = inner.machine.state();
+    let mut leadership = inner.leadership.subscribe();
+    let mut stop = inner.stop.subscribe();
+    let mut known = state.borrow_and_update().members.clone();
+    loop {
+        let mut busy = false;
+        if leadership.borrow_and_update().mine && inner.two_node.open() {
+            let answers = |id| inner.answers(id);
+            let plan = membership::plan(inner.me, &known, &inner.metrics(), answers);
+            if !known.is_empty()
+                && let Some(step) = plan
+            {
+                busy = true;
+                tracing::info!("membership: {step:?}");
+                if step == membership::Step::HandOver {
+                    if let Err(e) = Arc::clone(&inner).step_down(None).await {
+                        tracing::warn!("failed to hand over leadership: {e}");
+                    }
+                } else if let Err(e) = membership::take(&inner.core(), step).await {
+                    tracing::warn!("failed to change voters, will try again: {e}");
+                }
+            }
+            busy |= inner.waits_for_voters(&known);
+        }
+        tokio::select! {
+            changed = state.changed() => if changed.is_err() { return },
+            changed = leadership.changed() => if changed.is_err() { return },
+            () = sleep(MEMBERS), if busy => {}
+            _ = stop.wait_for(|stop| *stop) => return,
+        }
+        let members = state.borrow_and_update().members.clone();
+        if !Arc::ptr_eq(&members, &known) {
+            known = members;
+            inner.transport.members(&known);
+        }
+    }
+}
+
+impl Inner {
+    pub(super) fn tell_members(&self) {
+        let members = self.state.borrow().members.clone();
+        if !members.is_empty() {
+            self.transport.members(&members);
+        }
+    }
+
+    pub(super) fn term(&self) -> u64 {
+        self.core().metrics().borrow().current_term
+    }
+
+    fn view(&self) -> View {
+        let metrics = self.metrics();
+        let voters: BTreeSet<NodeId> = metrics.membership_config.membership().voter_ids().collect();
+        let before = |id: &&NodeId| **id < self.me && metrics.current_leader != Some(**id);
+        View {
+            leading: metrics.state == ServerState::Leader,
+            voter: voters.contains(&self.me),
+            alone: voters.len() == 1,
+            rank: voters.iter().filter(before).count() as u64,
+            heard: Mono(self.heard.load(Ordering::Relaxed))
+                .max(self.promised(|to| to != self.me).unwrap_or_default()),
+            resigned_until: Mono(self.resigned_until.load(Ordering::Relaxed)),
+        }
+    }
+
+    pub(super) fn promise(&self, to: NodeId) {
+        *self.promised.lock().expect("no panic while held") = Some((to, Mono::now()));
+    }
+
+    /// Returns when this node last granted a pre-vote, if the recipient matches `to`.
+    fn promised(&self, to: impl Fn(NodeId) -> bool) -> Option<Mono> {
+        let promised = *self.promised.lock().expect("no panic while held");
+        promised.filter(|(id, _)| to(*id)).map(|(_, at)| at)
+    }
+
+    /// Returns when a majority last acknowledged this node, if it is the leader.
+    pub(super) fn acked(&self) -> Option<Mono> {
+        self.acked_in(&self.metrics())
+    }
+
+    /// Returns a copy of the metrics. Borrowing a watch channel twice deadlocks behind a waiting
+    /// writer.
+    pub(super) fn metrics(&self) -> Metrics {
+        self.core().metrics().borrow().clone()
+    }
+
+    fn acked_in(&self, metrics: &Metrics) -> Option<Mono> {
+        if metrics.state != ServerState::Leader {
+            return None;
+        }
+        let joint = metrics.membership_config.membership().get_joint_config();
+        self.acks
+            .majority(self.me, metrics.current_term, joint, Mono::now())
+    }
+
+    /// Publishes leadership to the rest of the daemon. This node counts as leader only once a
+    /// majority has accepted an entry of its term and still responds: all earlier committed entries
+    /// are then applied locally.
+    fn publish_leadership(&self) {
+        let metrics = self.metrics();
+        let view = self.view_quiet(&metrics);
+        let now = Leadership {
+            term: Term(metrics.current_term),
+            leader: metrics
+                .current_leader
+                .filter(|id| (*id == self.me || !view) && self.two_node.open()),
+            mine: self.two_node.open() && self.leads(&metrics),
+        };
+        self.leadership.send_if_modified(|old| {
+            let changed = *old != now;
+            *old = now;
+            changed
+        });
+    }
+
+    /// Returns whether no leader has been heard for much longer than the election timeout.
+    fn view_quiet(&self, metrics: &Metrics) -> bool {
+        let timing = self.config.timing;
+        let heard = Mono(self.heard.load(Ordering::Relaxed));
+        let voters = metrics.membership_config.membership().voter_ids().count() as u64;
+        Mono::now().since(heard) > timing.election_ms + (voters + 2) * timing.stagger_ms
+    }
+
+    fn leads(&self, metrics: &Metrics) -> bool {
+        let own_term = metrics.last_applied.as_ref().map(term_of) == Some(metrics.current_term);
+        let timing = self.config.timing;
+        let patience = timing.lease_ms + 2 * timing.election_ms;
+        let heard = |at: Mono| Mono::now().since(at) < patience;
+        metrics.state == ServerState::Leader
+            && metrics.current_leader == Some(self.me)
+            && metrics.running_state.is_ok()
+            && own_term
+            && self.acked_in(metrics).is_some_and(heard)
+            && Mono::now() >= Mono(self.resigned_until.load(Ordering::Relaxed))
+    }
+
+    /// Returns whether the voting members differ from Raft's current voters.
+    fn waits_for_voters(&self, members: &std::collections::BTreeMap<NodeId, Member>) -> bool {
+        let metrics = self.metrics();
+        let voters: BTreeSet<NodeId> = metrics.membership_config.membership().voter_ids().collect();
+        let wanted = members.values().filter(|member| member.role.votes());
+        wanted.map(|member| member.id).collect::<BTreeSet<_>>() != voters
+    }
+
+    async fn stand(&self) {
+        tracing::info!("node {} is starting an election", self.me);
+        self.promise(self.me);
+        if let Err(e) = self.core().trigger().elect().await {
+            tracing::warn!("failed to start an election: {e}");
+        }
+    }
+
+    /// Runs a pre-vote. Returns true once a majority, including this node, would vote for it.
+    async fn agreed(&self) -> bool {
+        let metrics = self.metrics();
+        let membership = metrics.membership_config.membership();
+        let question = WouldVote {
+            term: metrics.current_term,
+            last: self.log.last(),
+        };
+        let wait = Duration::from_millis(self.config.timing.lease_ms);
+        let mut answers = JoinSet::new();
+        let mut agreed = BTreeSet::from([self.me]);
+        let enough = |agreed: &BTreeSet<NodeId>| {
+            let joint = membership.get_joint_config();
+            joint
+                .iter()
+                .all(|voters| voters.intersection(agreed).count() > voters.len() / 2)
+        };
+        for id in membership.voter_ids().filter(|id| *id != self.me) {
+            let (transport, form) = (Arc::clone(&self.transport), self.log.form());
+            let message = Message::WouldVote(question.clone());
+            answers.spawn(async move {
+                let asked = ask(transport.as_ref(), form, id, &message, &[]);
+                let yes = matches!(timeout(wait, asked).await, Ok(Ok(Reply::WouldVote(true))));
+                (id, yes)
+            });
+        }
+        while let Some(answer) = answers.join_next().await {
+            if let Ok((id, true)) = answer {
+                agreed.insert(id);
+            }
+            if enough(&agreed) {
+                return true;
+            }
+        }
+        tracing::debug!(
+            "pre-vote for node {} got no majority; granted by {agreed:?}",
+            self.me
+        );
+        false
+    }
+
+    pub(super) fn would_vote(&self, from: NodeId, question: &WouldVote) -> bool {
+        let place = |id: super::type_config::LogId| (term_of(&id), id.index);
+        let theirs = question.last.map_or((0, 0), place);
+        let mine = self.log.last().map_or((0, 0), place);
+        let (timing, now) = (self.config.timing, Mono::now());
+        let promised = self.promised(|to| to != from);
+        let yes = would_vote(
+            &timing,
+            now,
+            self.view(),
+            self.acked(),
+            promised,
+            theirs,
+            mine,
+        );
+        if yes {
+            self.promise(from);
+        }
+        yes
+    }
+
+    /// Handles a leadership transfer to this node. The old leader has stopped sending heartbeats.
+    pub(super) async fn take_over(&self) {
+        let timing = self.config.timing;
+        let heard = Mono(self.heard.load(Ordering::Relaxed));
+        // No node votes for another candidate before the old leader's lease expires.
+        sleep(heard.plus(timing.lease_ms + 10).wait_from(Mono::now())).await;
+        for _ in 0..10 {
+            if self.agreed().await {
+                self.stand().await;
+                return;
+            }
+            sleep(Duration::from_millis(timing.heartbeat_ms / 2)).await;
+        }
+    }
+
+    pub(super) async fn step_down(self: Arc<Self>, to: Option<NodeId>) -> Result<(), Error> {
+        let metrics = self.metrics();
+        if metrics.state != ServerState::Leader {
+            return Err(Error::Refused(format!(
+                "node {} is not the leader",
+                self.me
+            )));
+        }
+        let to = match to {
+            Some(to) => to,
+            None => self
+                .successor(&metrics)
+                .ok_or_else(|| Error::Refused("there is no other voter to hand over to".into()))?,
+        };
+        let resigned = Mono::now().plus(RESIGN_MS);
+        self.resigned_until.store(resigned.0, Ordering::Relaxed);
+        self.publish_leadership();
+        let asked = ask(
+            self.transport.as_ref(),
+            self.log.form(),
+            to,
+            &Message::TakeOver,
+            &[],
+        )
+        .await;
+        if !matches!(asked, Ok(Reply::TakingOver)) {
+            self.resigned_until.store(0, Ordering::Relaxed);
+            return Err(Error::Refused(format!("node {to} is not responding")));
+        }
+        let mut metrics = self.core().metrics();
+        let me = self.me;
+        let wait = metrics.wait_for(|now| {
+            now.state != ServerState::Leader && now.current_leader.is_some_and(|id| id != me)
+        });
+        let deadline = Instant::now() + Duration::from_millis(RESIGN_MS);
+        let done = matches!(tokio::time::timeout_at(deadline, wait).await, Ok(Ok(_)));
+        self.resigned_until.store(0, Ordering::Relaxed);
+        if done {
+            Ok(())
+        } else {
+            Err(Error::Refused(format!(
+                "node {to} did not take over within {RESIGN_MS} ms"
+            )))
+        }
+    }
+
+    /// Returns the best voter to hand over to: one that responds, keeps its vote and is up to date.
+    fn successor(&self, metrics: &Metrics) -> Option<NodeId> {
+        let replication = metrics.replication.as_ref()?;
+        let voters = metrics.membership_config.membership().get_joint_config();
+        let members = self.state.borrow().members.clone();
+        let (now, lease_ms) = (Mono::now(), self.config.timing.lease_ms);
+        let others = voters.last()?.iter().copied().filter(|id| *id != self.me);
+        others.max_by_key(|id| {
+            let responds = self.acks.of(*id).is_some_and(|at| now.since(at) < lease_ms);
+            let stays = members.get(id).is_some_and(|member| member.role.votes());
+            let matched = replication.get(id).copied().flatten();
+            (responds, stays, matched.map(|at| at.index))
+        })
+    }
+
+    /// Bootstraps a new cluster with its first write.
+    async fn found(self: Arc<Self>) {
+        let config = &self.config;
+        let change = ClusterChange::Found {
+            name: config.cluster_name.clone(),
+            uuid: config.identity.cluster,
+            member: Member {
+                id: self.me,
+                name: config.name.clone(),
+                addresses: config.addresses.clone(),
+                role: MemberRole::Voter,
+                key: config.key.clone(),
+            },
+            now_s: clock::wall_s(),
+        };
+        let (client, seq) = self.next_write();
+        let write = ClientWrite::cluster(client, seq, change);
+        let _ = self.submit(write, 0).await;
+    }
+}

@@ -1,0 +1,598 @@
+//! Driver for the `two_node` state machine: polls the peer, detects when it is unresponsive,
+//! persists proofs, and restarts openraft with this node as the sole voter.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use openraft::EmptyNode;
+use tokio::sync::mpsc;
+
+use super::handle::{Inner, Raft, core_config};
+use super::network::{Message, Reply, ask};
+use super::store::Write;
+use super::two_node::{
+    Effect, Event, Hello, Machine, Phase, Picture, Place, Proof, Record, Says, Seat,
+};
+use super::type_config::{Core, term_of};
+use super::types::{Error, Member, MemberRole, Transport, TransportError};
+use crate::clock::{self, Mono};
+use crate::terms::NodeId;
+
+/// Delay before retrying a failed fencing attempt.
+const AGAIN_MS: u64 = 5_000;
+/// How long the peer may be unresponsive before it is fenced, until [`Raft::set_loss_timeout`] is
+/// called.
+const LOSS_TIMEOUT_MS: u64 = 5_000;
+/// A peer is made a voter again only if it responded within this time.
+const FRESH_MS: u64 = 1_000;
+
+/// A request from this module to the daemon.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Want {
+    /// Fence the peer, and report the result to [`Raft::peer_fenced`].
+    Fence {
+        /// Number of the fencing attempt.
+        number: u64,
+        /// The node to fence.
+        peer: NodeId,
+        /// Whether the peer was the leader, which gives it priority if both nodes are alive.
+        led: bool,
+    },
+}
+
+/// A loss of the peer, since this daemon started, after which this node continued alone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Loss {
+    /// Sequence number of the loss.
+    pub number: u64,
+    /// The dead peer.
+    pub peer: NodeId,
+    /// Who fenced the peer or confirmed that it is down.
+    pub by: String,
+}
+
+/// The two-node state machine and its shared state.
+pub(super) struct TwoNode {
+    inside: Mutex<Inside>,
+    gate: Arc<AtomicBool>,
+    /// When the peer last responded to a request.
+    answered: AtomicU64,
+    /// How long the peer may be unresponsive before it is fenced.
+    loss_timeout_ms: AtomicU64,
+    effects: mpsc::UnboundedSender<Effect>,
+    wants: mpsc::UnboundedSender<Want>,
+    wanted: Mutex<Option<mpsc::UnboundedReceiver<Want>>>,
+}
+
+struct Inside {
+    machine: Machine,
+    peer: Option<NodeId>,
+    /// The peer and mode that have been persisted, and so are known after a crash.
+    noted: (Option<NodeId>, bool),
+    /// This node's voting status according to the log, whether or not two-node mode is on.
+    seat: (Seat, Place),
+    peers_term: u64,
+    /// Whether the peer was the leader when it was last heard.
+    led: bool,
+    failed: Option<(Mono, String)>,
+    proof: Option<Proof>,
+    /// Number of proofs written so far.
+    losses: u64,
+}
+
+impl TwoNode {
+    pub(super) fn new(record: Option<Record>) -> (Self, mpsc::UnboundedReceiver<Effect>) {
+        if let Some(record) = record.filter(|record| !record.alone) {
+            tracing::warn!(
+                "ignoring the stored proof that node {} was down ({}): this node stopped before \
+                 it could continue alone, and the peer may have been told to continue since",
+                record.peer,
+                record.proof
+            );
+        }
+        let (effects, todo) = mpsc::unbounded_channel();
+        let (wants, wanted) = mpsc::unbounded_channel();
+        let inside = Inside {
+            machine: Machine::new(rand::random()),
+            peer: None,
+            noted: (None, false),
+            seat: (Seat::Other, Place::default()),
+            peers_term: 0,
+            led: false,
+            failed: None,
+            proof: None,
+            losses: 0,
+        };
+        let it = Self {
+            inside: Mutex::new(inside),
+            gate: Arc::new(AtomicBool::new(true)),
+            answered: AtomicU64::new(Mono::now().0),
+            loss_timeout_ms: AtomicU64::new(LOSS_TIMEOUT_MS),
+            effects,
+            wants,
+            wanted: Mutex::new(Some(wanted)),
+        };
+        (it, todo)
+    }
+
+    /// Returns whether Raft may send messages, campaign and lead.
+    pub(super) fn open(&self) -> bool {
+        self.gate.load(Ordering::SeqCst)
+    }
+
+    /// Returns the phase of the state machine.
+    pub(super) fn phase(&self) -> Phase {
+        self.inside().machine.phase()
+    }
+
+    /// Returns a transport that blocks all Raft traffic while the gate is closed.
+    pub(super) fn gated(&self, wire: &Arc<dyn Transport>) -> Gated {
+        Gated {
+            wire: Arc::clone(wire),
+            gate: Arc::clone(&self.gate),
+        }
+    }
+
+    fn inside(&self) -> MutexGuard<'_, Inside> {
+        self.inside.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Steps the state machine, and updates the gate before the lock is released.
+    fn step(&self, inside: &mut Inside, event: Event) -> Result<(), String> {
+        let before = inside.machine.phase();
+        let mut effects = Vec::new();
+        let result = inside.machine.step(event, &mut effects);
+        self.gate.store(inside.machine.open(), Ordering::SeqCst);
+        let now = inside.machine.phase();
+        if now != before {
+            tracing::info!("two nodes: {before:?} -> {now:?}");
+        }
+        if now == Phase::Together && before != Phase::Fencing {
+            self.answered.fetch_max(Mono::now().0, Ordering::Relaxed);
+        }
+        for effect in effects {
+            // The task that executes effects lives as long as Raft.
+            let _ = self.effects.send(effect);
+        }
+        result
+    }
+}
+
+/// See [`TwoNode::gated`].
+pub(super) struct Gated {
+    wire: Arc<dyn Transport>,
+    gate: Arc<AtomicBool>,
+}
+
+#[async_trait::async_trait]
+impl Transport for Gated {
+    async fn raft(&self, to: NodeId, message: Vec<u8>) -> Result<Vec<u8>, TransportError> {
+        let shut = || TransportError::Unreachable {
+            to,
+            why: "this node is waiting for its peer".into(),
+        };
+        if !self.gate.load(Ordering::SeqCst) {
+            return Err(shut());
+        }
+        let answer = self.wire.raft(to, message).await;
+        // Discard a response that arrives after the gate was closed.
+        if !self.gate.load(Ordering::SeqCst) {
+            return Err(TransportError::Lost {
+                to,
+                why: "this node is waiting for its peer".into(),
+            });
+        }
+        answer
+    }
+
+    fn members(&self, members: &BTreeMap<NodeId, Member>) {
+        self.wire.members(members);
+    }
+}
+
+impl Raft {
+    /// Returns the receiver of this module's requests to the daemon. Can be taken only once.
+    pub fn wants(&self) -> Option<mpsc::UnboundedReceiver<Want>> {
+        let wanted = &self.inner.two_node.wanted;
+        wanted.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    /// Sets how long the peer may be unresponsive in two-node mode before it is fenced (default 5
+    /// s). The wait is never shorter than a Raft lease plus an election timeout.
+    pub fn set_loss_timeout(&self, timeout: Duration) {
+        let ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+        let two_node = &self.inner.two_node;
+        two_node.loss_timeout_ms.store(ms, Ordering::Relaxed);
+    }
+
+    /// Returns the number of the pending [`Want::Fence`] if the same incarnation of the peer answers
+    /// again. If the request can still be cancelled, report it to [`Self::peer_fenced`] as failed.
+    pub fn withdrawable_fencing(&self) -> Option<u64> {
+        self.inner.two_node.inside().machine.withdrawable()
+    }
+
+    /// Reports the result of fencing the peer: who fenced it, or why success is not certain.
+    /// `human` is true for a manual confirmation.
+    pub fn peer_fenced(&self, number: u64, result: Result<String, String>, human: bool) {
+        let proof = |by| match human {
+            true => Proof::Human(by),
+            false => Proof::Device(by),
+        };
+        let result = result.map(proof);
+        let two_node = &self.inner.two_node;
+        let mut inside = two_node.inside();
+        inside.failed = result.as_ref().err().map(|why| (Mono::now(), why.clone()));
+        // This event is never rejected.
+        let _ = two_node.step(&mut inside, Event::Fenced { number, result });
+    }
+
+    /// Handles an operator's confirmation that the peer is off and did not continue alone.
+    ///
+    /// # Errors
+    /// Why the confirmation does not apply, and what to do instead.
+    pub fn peer_is_off(&self, peer: NodeId, who: &str) -> Result<(), String> {
+        let two_node = &self.inner.two_node;
+        let mut inside = two_node.inside();
+        if inside.peer != Some(peer) {
+            return Err(
+                "manual confirmation applies only to a cluster of two voters in two-node mode"
+                    .into(),
+            );
+        }
+        two_node.step(&mut inside, Event::Confirmed(who.into()))
+    }
+
+    /// Tells the peer that this node is shutting down, so that it need not be fenced. Call this
+    /// after all resources have been moved away.
+    pub async fn leave(&self) {
+        let inner = &self.inner;
+        let peer = {
+            let mut inside = inner.two_node.inside();
+            let _ = inner.two_node.step(&mut inside, Event::Leave);
+            match inside.machine.phase() {
+                Phase::Leaving => inside.peer,
+                _ => None,
+            }
+        };
+        if let Some(peer) = peer {
+            let _ = tokio::time::timeout(Duration::from_secs(1), inner.say_hello(peer)).await;
+        }
+    }
+
+    /// Returns the two-node status, or `None` if two-node mode is off.
+    pub fn two_node(&self) -> Option<Picture> {
+        let two_node = &self.inner.two_node;
+        let inside = two_node.inside();
+        let phase = inside.machine.phase();
+        let answered = Mono(two_node.answered.load(Ordering::Relaxed));
+        (phase != Phase::Off).then(|| Picture {
+            phase,
+            peer: inside.peer.unwrap_or(self.inner.me),
+            silent_ms: Mono::now().since(answered),
+            failure: inside.failed.as_ref().map(|(_, why)| why.clone()),
+            proof: inside.proof.as_ref().map(ToString::to_string),
+        })
+    }
+
+    /// Returns the lost peer and the proof of its death while this node is alone. Returns `None`
+    /// once a new incarnation of the peer is heard.
+    pub fn lost_peer(&self) -> Option<Loss> {
+        let inside = self.inner.two_node.inside();
+        let proof = inside.proof.as_ref()?;
+        let alone = inside.machine.phase() == Phase::Alone;
+        alone.then_some(())?;
+        Some(Loss {
+            number: inside.losses,
+            peer: inside.peer?,
+            by: proof.by().to_owned(),
+        })
+    }
+}
+
+/// Executes the state machine's effects, and feeds it the peer's state.
+pub(super) async fn run(inner: Arc<Inner>, mut todo: mpsc::UnboundedReceiver<Effect>) {
+    let mut stop = inner.stop.subscribe();
+    let beat = inner.config.timing.heartbeat_ms;
+    let mut tick = tokio::time::interval(Duration::from_millis(beat));
+    tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let asking = Arc::new(AtomicBool::new(false));
+    let mut last = Mono::now();
+    loop {
+        let effect = tokio::select! {
+            effect = todo.recv() => match effect {
+                Some(effect) => Some(effect),
+                None => return,
+            },
+            _ = tick.tick() => None,
+            _ = stop.wait_for(|stop| *stop) => return,
+        };
+        if let Some(effect) = effect {
+            inner.carry_out(effect).await;
+            continue;
+        }
+        let now = Mono::now();
+        // A stalled loop could not hear the peer, so that time does not count toward the loss
+        // timeout.
+        let gap_ms = now.since(std::mem::replace(&mut last, now));
+        let stalled_ms = if gap_ms > inner.min_silence_ms() / 2 {
+            gap_ms
+        } else {
+            0
+        };
+        inner.look(now, stalled_ms, &asking);
+    }
+}
+
+impl Inner {
+    /// Returns how long the peer may be unresponsive.
+    fn silence_ms(&self) -> u64 {
+        let configured = self.two_node.loss_timeout_ms.load(Ordering::Relaxed);
+        configured.max(self.min_silence_ms())
+    }
+
+    /// The shortest silence that cannot be explained by Raft's own timers.
+    fn min_silence_ms(&self) -> u64 {
+        self.config.timing.lease_ms + self.config.timing.election_ms
+    }
+
+    /// Derives this node's voting status from the log, and passes any change to the state machine.
+    pub(super) fn reseat(&self) {
+        if self.cores.number() % 2 == 1 {
+            return;
+        }
+        let metrics = self.metrics();
+        let state = self.state.borrow().clone();
+        let votes: Vec<&Member> = state.members.values().filter(|m| m.role.votes()).collect();
+        let peer = match votes[..] {
+            [a, b] if [a, b].iter().all(|m| m.role == MemberRole::Voter) => [a.id, b.id]
+                .into_iter()
+                .find(|id| *id != self.me)
+                .filter(|_| a.id == self.me || b.id == self.me),
+            _ => None,
+        };
+        let stored = &metrics.membership_config;
+        let place = stored.log_id().map_or(Place::default(), |id| Place {
+            term: term_of(&id),
+            index: id.index,
+        });
+        let voters: BTreeSet<NodeId> = stored.membership().voter_ids().collect();
+        if voters.is_empty() {
+            return; // A newly started openraft instance has no metrics yet.
+        }
+        let seat = match peer {
+            None => Seat::Other,
+            Some(peer) if voters.iter().any(|id| *id != self.me && *id != peer) => Seat::Other,
+            Some(peer) => match (voters.contains(&self.me), voters.contains(&peer)) {
+                (true, true) => Seat::Both,
+                (true, false) => Seat::Sole,
+                (false, true) => Seat::Outside,
+                (false, false) => Seat::Other,
+            },
+        };
+        let mut inside = self.two_node.inside();
+        let now = match state.two_node {
+            true => (seat, place),
+            false => (Seat::Other, place),
+        };
+        let known = (inside.seat, inside.machine.phase() == Phase::Off);
+        inside.peer = peer;
+        if std::mem::replace(&mut inside.noted, (peer, state.two_node)) != inside.noted {
+            // The commit index is persisted only with the next write, which may never come. Persist
+            // it now, so that a node that restarts alone knows which peer to wait for.
+            self.store.write(Write::Committed, Box::new(|_| {}));
+        }
+        inside.seat = (seat, place);
+        if known == ((seat, place), now.0 == Seat::Other) {
+            return;
+        }
+        // This event is never rejected.
+        let _ = self.two_node.step(&mut inside, Event::Seated(now.0, now.1));
+    }
+
+    /// Returns whether this node responded recently. An unresponsive peer is not made a voter,
+    /// since every write would then wait for it.
+    pub(super) fn answers(&self, id: NodeId) -> bool {
+        let inside = self.two_node.inside();
+        let answered = Mono(self.two_node.answered.load(Ordering::Relaxed));
+        inside.machine.phase() == Phase::Off
+            || inside.peer != Some(id)
+            || Mono::now().since(answered) < FRESH_MS
+    }
+
+    fn mine(&self, inside: &Inside) -> Hello {
+        let term = self.log.highest_term().load(Ordering::SeqCst);
+        let hello = inside.machine.hello(term);
+        let written = self.log.disk().durable() >= Some(inside.seat.1.index);
+        if inside.machine.phase() != Phase::Off {
+            return match written {
+                true => hello,
+                false => hello.unwritten(),
+            };
+        }
+        // The peer may learn that two-node mode is on before this node does.
+        let (seat, place) = inside.seat;
+        let says = match seat {
+            Seat::Other => Says::Other,
+            Seat::Both => Says::Both,
+            Seat::Sole => Says::Sole,
+            Seat::Outside => Says::Outside,
+        };
+        Hello {
+            says,
+            place,
+            ..hello
+        }
+    }
+
+    /// Handles the peer's request for this node's state.
+    pub(super) fn asked(&self, from: NodeId, hello: Hello) -> Reply {
+        self.reseat();
+        let mut inside = self.two_node.inside();
+        if inside.peer == Some(from) {
+            self.note(&mut inside, Event::Asked(hello), hello);
+        }
+        Reply::Hello(self.mine(&inside))
+    }
+
+    fn note(&self, inside: &mut Inside, event: Event, hello: Hello) {
+        inside.peers_term = inside.peers_term.max(hello.term);
+        let dead = inside.machine.peer_life();
+        let _ = self.two_node.step(inside, event);
+        if inside.machine.phase() == Phase::Alone && inside.machine.peer_life() != dead {
+            inside.proof = None;
+        }
+    }
+
+    /// Requests the peer's state. Returns false if there is no response.
+    async fn say_hello(&self, peer: NodeId) -> bool {
+        let question = self.mine(&self.two_node.inside());
+        let message = Message::Hello(question);
+        let Ok(Reply::Hello(hello)) =
+            ask(self.wire.as_ref(), self.log.form(), peer, &message, &[]).await
+        else {
+            return false;
+        };
+        self.reseat();
+        let mut inside = self.two_node.inside();
+        self.two_node
+            .answered
+            .fetch_max(Mono::now().0, Ordering::Relaxed);
+        self.note(&mut inside, Event::Answered(hello), hello);
+        true
+    }
+
+    /// Polls the peer and checks the loss timeout.
+    fn look(self: &Arc<Self>, now: Mono, stalled_ms: u64, asking: &Arc<AtomicBool>) {
+        self.reseat();
+        let mut inside = self.two_node.inside();
+        let (Some(peer), false) = (inside.peer, inside.machine.phase() == Phase::Off) else {
+            return;
+        };
+        if !asking.swap(true, Ordering::AcqRel) {
+            let (inner, asking) = (Arc::clone(self), Arc::clone(asking));
+            tokio::spawn(async move {
+                let limit = Duration::from_millis(inner.config.timing.lease_ms);
+                // Ignore failures: the loss timeout is measured from the last response.
+                let _ = tokio::time::timeout(limit, inner.say_hello(peer)).await;
+                asking.store(false, Ordering::Release);
+            });
+        }
+        let metrics = self.metrics();
+        let heard = [
+            Some(Mono(self.two_node.answered.load(Ordering::Relaxed))),
+            self.acks.of(peer),
+            (metrics.current_leader == Some(peer))
+                .then(|| Mono(self.heard.load(Ordering::Relaxed))),
+        ];
+        let mut heard = heard.into_iter().flatten().max().unwrap_or_default();
+        if stalled_ms > 0 {
+            heard = heard.plus(stalled_ms).min(now);
+            self.two_node.answered.fetch_max(heard.0, Ordering::Relaxed);
+        }
+        if now.since(heard) < self.silence_ms() {
+            inside.led = metrics.current_leader == Some(peer);
+            if inside.machine.phase() == Phase::Together {
+                inside.failed = None;
+            }
+            return;
+        }
+        let waits = inside.failed.as_ref().map(|(at, _)| at.plus(AGAIN_MS));
+        if waits.is_none_or(|until| now >= until) {
+            let _ = self.two_node.step(&mut inside, Event::Silent);
+        }
+    }
+
+    async fn carry_out(self: &Arc<Self>, effect: Effect) {
+        match effect {
+            Effect::Say(text) => tracing::warn!("two nodes: {text}"),
+            Effect::Fence(number) => {
+                let (peer, led) = {
+                    let inside = self.two_node.inside();
+                    (inside.peer, inside.led)
+                };
+                let Some(peer) = peer else { return };
+                tracing::warn!("node {peer} is not responding; requesting fencing");
+                let _ = self.two_node.wants.send(Want::Fence { number, peer, led });
+            }
+            Effect::WriteProof(proof) => {
+                let record = self.record(&proof, false);
+                match self.store.write_wait(Write::Proof(record)).await {
+                    Ok(()) => {
+                        let mut inside = self.two_node.inside();
+                        inside.proof = Some(proof);
+                        inside.losses += 1;
+                        let _ = self.two_node.step(&mut inside, Event::ProofWritten);
+                    }
+                    Err(e) => {
+                        tracing::error!("failed to persist the proof that the peer is down: {e}")
+                    }
+                }
+            }
+            Effect::GoOnAlone => {
+                if let Err(e) = self.go_on_alone().await {
+                    tracing::error!("failed to continue as the sole voter: {e}");
+                    self.cores.end(None);
+                }
+            }
+        }
+    }
+
+    fn record(&self, proof: &Proof, alone: bool) -> Record {
+        Record {
+            peer: self.two_node.inside().peer.unwrap_or(self.me),
+            proof: proof.clone(),
+            at_s: clock::wall_s(),
+            alone,
+        }
+    }
+
+    /// Stops openraft, persists the decision to continue alone, and restarts openraft.
+    async fn go_on_alone(self: &Arc<Self>) -> Result<(), Error> {
+        let (peers_term, proof) = {
+            let inside = self.two_node.inside();
+            (inside.peers_term, inside.proof.clone())
+        };
+        let Some(proof) = proof else {
+            return Err(Error::Refused("no proof that the peer is down".into()));
+        };
+        self.cores.begin();
+        let old = self.core();
+        if let Err(e) = old.shutdown().await {
+            tracing::warn!("raft did not stop cleanly: {e}");
+        }
+        // Keep replicating to all nodes; the peer only loses its vote.
+        let nodes: BTreeMap<NodeId, EmptyNode> = old
+            .metrics()
+            .borrow()
+            .membership_config
+            .membership()
+            .nodes()
+            .map(|(id, node)| (*id, node.clone()))
+            .collect();
+        let membership = openraft::Membership::new(vec![BTreeSet::from([self.me])], nodes);
+        let record = self.record(&proof, true);
+        let place = self
+            .log
+            .go_on_alone(membership, self.me, peers_term, record)
+            .await?;
+        let core = Core::new(
+            self.me,
+            Arc::new(core_config(&self.config)?),
+            self.lines.clone(),
+            self.log.clone(),
+            self.machine.renewed(),
+        )
+        .await
+        .map_err(|e| Error::Stopped(e.to_string()))?;
+        tracing::warn!(
+            "this node is the sole voter as of entry {} in term {}",
+            place.index,
+            term_of(&place)
+        );
+        self.cores.end(Some(core));
+        self.reseat();
+        Ok(())
+    }
+}

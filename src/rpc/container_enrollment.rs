@@ -1,0 +1,356 @@
+//! Enrollment of a container that the cluster has just started. Each start uses a fresh copy of the
+//! image, so the container has neither key nor name, only the authkey (`authkey.rs`) mounted from
+//! its host. It generates a key and listens. The member that hosts its connection connects as it
+//! would to any remote node, and finds a peer that speaks only this protocol:
+//!
+//! ```text
+//!   member                                        container
+//!     │ ── TLS 1.3, its certificate ───────────────► │  is it a member's, from a CA listed in the file?
+//!     │ ── one proof per known secret ─────────────► │  does one match the secret in the file?
+//!     │ ◄──────────── proof for that secret, CSR ─── │
+//!     │ ── name, certificate, CAs ─────────────────► │  stores them and listens as that remote node
+//! ```
+//!
+//! From then on it is an ordinary remote node: both sides present certificates, and the container's
+//! contains its name.
+//!
+//! Threat model: a proof is bound to one TLS connection, so it cannot be relayed or replayed.
+//! - Impersonating a *member* to a container requires a member certificate. (An operator-supplied
+//!   file lists no CA. Anyone who has read it and reaches a container before the cluster does can
+//!   then command the container.)
+//! - Impersonating a *container* to a member requires having read the file and being reachable
+//!   where the cluster expects that container. Root on a host can, as can root in another container
+//!   of the cluster that can take over an address. The certificate is valid only for that name.
+//!   Root in a container can change the CIB through its own connection anyway.
+//! - Enrolling as *another remote node* or as a member is impossible. A member enrolls only what
+//!   the cluster itself starts: bundle containers and guest nodes. A standalone machine must
+//!   present a token that an operator created for it.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rcgen::{CertificateParams, KeyPair};
+use rustls::pki_types::ServerName;
+use rustls::server::WebPkiClientVerifier;
+use rustls::{ClientConfig, ServerConfig};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+use uuid::Uuid;
+
+use super::authkey::{Authkey, Secret, Side};
+use super::remote_enrollment::Enrolled;
+use super::tls::{self, crypto};
+use super::{Error, Keyring, NewKey, Paths, RemoteConfig, node, path};
+use crate::policy::AUTHKEY;
+use crate::process::nss;
+use crate::terms::{CrmExit, NodeName};
+
+/// The ALPN protocol. An enrolled node uses a different one and closes the connection.
+const PROTOCOL: &[u8] = b"systole-newcomer";
+const LABEL: &[u8] = b"EXPORTER-systole-newcomer";
+/// Maximum message size in bytes.
+const LONGEST: u32 = 256 << 10;
+/// Timeout for the whole exchange.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Maximum number of concurrent unauthenticated connections. Further ones are closed.
+const AT_ONCE: usize = 16;
+
+/// The member's first message: a proof for each secret that it knows.
+#[derive(Debug, Serialize, Deserialize)]
+struct Knock {
+    proofs: Vec<Vec<u8>>,
+}
+
+/// The container's response.
+#[derive(Debug, Serialize, Deserialize)]
+enum Answer {
+    /// No proof matches the secret in the container's authkey.
+    Strange,
+    Known {
+        proof: Vec<u8>,
+        /// Signing request (DER).
+        request: Vec<u8>,
+    },
+}
+
+/// The member's final message.
+#[derive(Serialize, Deserialize)]
+struct Named {
+    cluster: Uuid,
+    enrolled: Enrolled,
+}
+
+/// The member's parameters for enrolling a container.
+pub struct Introduction {
+    /// The expected node name.
+    pub name: NodeName,
+    /// The cluster's name.
+    pub cluster_name: String,
+    /// The secrets that the container may have.
+    pub secrets: Vec<Secret>,
+}
+
+/// Connects to a container and sends it the certificate that `sign` issues for its request. Returns
+/// false if no container there is waiting for one.
+///
+/// # Errors
+/// Fails if the peer cannot be authenticated or the exchange breaks off.
+pub async fn introduce(
+    keys: &Keyring,
+    (server, port): (&str, u16),
+    introduction: Introduction,
+    sign: impl Fn(&[u8]) -> Result<String, String> + Send,
+) -> Result<bool, Error> {
+    let host = server.to_owned();
+    let found = tokio::task::spawn_blocking(move || nss::addresses(&host)).await;
+    let Ok(Ok(addresses)) = found else {
+        return Ok(false);
+    };
+    for address in addresses {
+        let address = SocketAddr::new(address, port);
+        let introduced = introduce_at(keys, address, &introduction, &sign);
+        match timeout(PATIENCE, introduced).await {
+            Ok(Ok(false)) | Err(_) => {}
+            Ok(done) => return done,
+        }
+    }
+    Ok(false)
+}
+
+async fn introduce_at(
+    keys: &Keyring,
+    address: SocketAddr,
+    introduction: &Introduction,
+    sign: &(impl Fn(&[u8]) -> Result<String, String> + Send),
+) -> Result<bool, Error> {
+    let Ok(stream) = TcpStream::connect(address).await else {
+        return Ok(false);
+    };
+    let mut config = ClientConfig::clone(&keys.client());
+    config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    // The container has only a self-signed certificate. It authenticates with the secret instead.
+    config.dangerous().set_certificate_verifier(tls::anybody());
+    let nobody = ServerName::try_from("newcomer").map_err(crypto)?;
+    let tls = TlsConnector::from(Arc::new(config));
+    let Ok(mut stream) = tls.connect(nobody, stream).await else {
+        return Ok(false);
+    };
+    let session = stream.get_ref().1;
+    if session.alpn_protocol() != Some(PROTOCOL) {
+        return Ok(false);
+    }
+    let channel = session.export_keying_material([0; 32], LABEL, None);
+    let channel: [u8; 32] = channel.map_err(crypto)?;
+    let proofs = introduction.secrets.iter();
+    let proofs = proofs.map(|it| it.proof(Side::Member, &channel)).collect();
+    let name = &introduction.name;
+    let broken = |e: std::io::Error| Error::Unreachable {
+        to: format!("container {name}"),
+        detail: format!("{address}: {}", tls::explain(&e)),
+    };
+    say(&mut stream, &Knock { proofs }).await.map_err(broken)?;
+    let answer: Answer = hear(&mut stream).await.map_err(broken)?;
+    let known = match answer {
+        Answer::Strange => None,
+        Answer::Known { proof, request } => {
+            let mut secrets = introduction.secrets.iter();
+            secrets
+                .any(|it| it.is_proven(Side::Container, &channel, &proof))
+                .then_some(request)
+        }
+    };
+    let request = known.ok_or_else(|| Error::Refused {
+        exit: CrmExit::INSUFFICIENT_PRIV,
+        message: format!(
+            "{address} is not {name}, or its host has a different {AUTHKEY} than this node: copy \
+             one to all nodes, or remove it everywhere so that the cluster generates one"
+        ),
+    })?;
+    let certificate = sign(&request).map_err(Error::Tls)?;
+    let named = Named {
+        cluster: keys.identity().0,
+        enrolled: Enrolled {
+            name: name.clone(),
+            cluster_name: introduction.cluster_name.clone(),
+            ca: keys.trusted().into_values().collect(),
+            certificate,
+        },
+    };
+    say(&mut stream, &named).await.map_err(broken)?;
+    let done: bool = hear(&mut stream).await.map_err(broken)?;
+    Ok(done)
+}
+
+/// Listens until a member enrolls this container, then stores its identity.
+///
+/// # Errors
+/// Fails if a file cannot be read or written, or no address can be bound.
+pub async fn await_name(
+    paths: &Paths,
+    authkey: &Path,
+    addresses: &[SocketAddr],
+) -> Result<RemoteConfig, Error> {
+    let key = NewKey::create(None)?;
+    let here = Arc::new(Here::of(Authkey::read(authkey)?, &key)?);
+    node::make_dir(&paths.data)?;
+    let listener = listen(addresses).await?;
+    let mut talks = JoinSet::new();
+    loop {
+        let heard = tokio::select! {
+            accepted = listener.accept() => {
+                if let Ok((stream, from)) = accepted && talks.len() < AT_ONCE {
+                    let here = Arc::clone(&here);
+                    talks.spawn(async move { (from, timeout(PATIENCE, here.talk(stream)).await) });
+                }
+                continue;
+            }
+            Some(heard) = talks.join_next() => heard,
+        };
+        let (mut stream, named) = match heard {
+            Ok((_, Ok(Ok(heard)))) => heard,
+            // The member first connects as to an enrolled remote node. The ALPN failure tells it to
+            // enroll this one.
+            Ok((_, Ok(Err(e)))) if speaks_otherwise(&e) => continue,
+            Ok((from, Ok(Err(e)))) => {
+                tracing::warn!("refused a connection from {from}: {}", tls::explain(&e));
+                continue;
+            }
+            Ok((from, Err(_))) => {
+                tracing::warn!("refused a connection from {from}: handshake timed out");
+                continue;
+            }
+            Err(_) => continue,
+        };
+        let config = named.enrolled.settle(paths, named.cluster, &key)?;
+        drop(listener);
+        // If the member has disconnected, it will reconnect.
+        let _ = timeout(PATIENCE, say(&mut stream, &true)).await;
+        return Ok(config);
+    }
+}
+
+fn speaks_otherwise(e: &std::io::Error) -> bool {
+    let inner = e.get_ref().and_then(|e| e.downcast_ref());
+    matches!(inner, Some(rustls::Error::NoApplicationProtocol))
+}
+
+async fn listen(addresses: &[SocketAddr]) -> Result<TcpListener, Error> {
+    let mut failed = Vec::new();
+    for address in addresses {
+        match TcpListener::bind(address).await {
+            Ok(listener) => {
+                tracing::info!(
+                    "this container has no certificate yet: waiting on {address} for a cluster \
+                     member to issue one"
+                );
+                return Ok(listener);
+            }
+            Err(e) => failed.push(crate::process::cannot_listen(*address, &e)),
+        }
+    }
+    Err(Error::Listen {
+        whom: "the cluster",
+        detail: failed.join("; "),
+    })
+}
+
+type Stream = tokio_rustls::server::TlsStream<TcpStream>;
+
+/// The state of a container that is waiting for enrollment.
+struct Here {
+    secret: Secret,
+    /// Whether members must present a certificate from a known CA.
+    strict: bool,
+    request: Vec<u8>,
+    tls: TlsAcceptor,
+}
+
+impl Here {
+    fn of(authkey: Authkey, key: &NewKey) -> Result<Self, Error> {
+        let pair = KeyPair::from_pem(&key.key_pem).map_err(crypto)?;
+        let own = CertificateParams::default()
+            .self_signed(&pair)
+            .map_err(crypto)?;
+        let config = ServerConfig::builder_with_provider(tls::provider())
+            .with_protocol_versions(&[&rustls::version::TLS13])
+            .map_err(crypto)?;
+        let authorities = authkey.roots()?;
+        let strict = authorities.is_some();
+        let config = match authorities {
+            Some(all) => {
+                let roots = tls::roots(all)?;
+                let verifier = WebPkiClientVerifier::builder_with_provider(roots, tls::provider());
+                config.with_client_cert_verifier(verifier.build().map_err(crypto)?)
+            }
+            None => config.with_no_client_auth(),
+        };
+        let private = tls::private_key(&key.key_pem)?;
+        let mut config = config
+            .with_single_cert(vec![own.der().clone()], private)
+            .map_err(crypto)?;
+        config.alpn_protocols = vec![PROTOCOL.to_vec()];
+        Ok(Self {
+            secret: authkey.secret,
+            strict,
+            request: key.request.clone(),
+            tls: TlsAcceptor::from(Arc::new(config)),
+        })
+    }
+
+    async fn talk(&self, stream: TcpStream) -> std::io::Result<(Stream, Named)> {
+        path::tune(&stream)?;
+        let mut stream = self.tls.accept(stream).await?;
+        let session = stream.get_ref().1;
+        let shown = session.peer_certificates().and_then(<[_]>::first);
+        if self.strict && shown.and_then(|it| tls::node_of(it)).is_none() {
+            // Remote nodes have certificates from the same CA.
+            return Err(std::io::Error::other(
+                "the peer's certificate is not a member certificate",
+            ));
+        }
+        let channel = session.export_keying_material([0; 32], LABEL, None);
+        let channel: [u8; 32] = channel.map_err(std::io::Error::other)?;
+        let knock: Knock = hear(&mut stream).await?;
+        let mut proofs = knock.proofs.iter();
+        if !proofs.any(|it| self.secret.is_proven(Side::Member, &channel, it)) {
+            say(&mut stream, &Answer::Strange).await?;
+            return Err(std::io::Error::other(
+                "the peer does not know the secret in the authkey of this container's host",
+            ));
+        }
+        let known = Answer::Known {
+            proof: self.secret.proof(Side::Container, &channel),
+            request: self.request.clone(),
+        };
+        say(&mut stream, &known).await?;
+        let named = hear(&mut stream).await?;
+        Ok((stream, named))
+    }
+}
+
+async fn say<T: Serialize>(
+    stream: &mut (impl AsyncWrite + Unpin),
+    word: &T,
+) -> std::io::Result<()> {
+    let word = serde_json::to_vec(word)?;
+    let length = u32::try_from(word.len()).map_err(std::io::Error::other)?;
+    stream.write_all(&length.to_be_bytes()).await?;
+    stream.write_all(&word).await?;
+    stream.flush().await
+}
+
+async fn hear<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<T> {
+    let length = stream.read_u32().await?;
+    if length > LONGEST {
+        return Err(std::io::Error::other("the message exceeds the size limit"));
+    }
+    let mut word = vec![0; length as usize];
+    stream.read_exact(&mut word).await?;
+    Ok(serde_json::from_slice(&word)?)
+}

@@ -1,0 +1,83 @@
+//! Impersonation: requests that a process makes on behalf of an authenticated user. The web UI
+//! serves many users, each with the same permissions as on the command line.
+
+use serde::{Deserialize, Serialize};
+
+use super::types::{AdminRequest, AdminService, Caller};
+use super::web_auth::Hidden;
+
+/// The call name on the wire.
+const NAME: &str = "behalf";
+
+/// The credential that identifies the user.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Pass {
+    /// A local user, identified by peer credentials.
+    User(u32),
+    /// The bearer of this access token. The daemon verifies the token itself.
+    Token(Hidden),
+}
+
+/// A request made on behalf of a user.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Behalf {
+    /// The user's credential.
+    pub pass: Pass,
+    /// The user's request.
+    pub request: AdminRequest,
+}
+
+impl From<Behalf> for AdminRequest {
+    fn from(behalf: Behalf) -> Self {
+        let body = serde_json::to_value(behalf).expect("our types have only string map keys");
+        Self::Call(NAME.to_owned(), body)
+    }
+}
+
+impl Behalf {
+    /// Decodes an impersonated request. Returns `None` if the request is the caller's own.
+    ///
+    /// # Errors
+    /// Fails if the body cannot be decoded.
+    pub(super) fn of(request: &AdminRequest) -> Result<Option<Self>, String> {
+        match request {
+            AdminRequest::Call(name, body) if name == NAME => {
+                let read = serde_json::from_value(body.clone());
+                read.map(Some)
+                    .map_err(|e| format!("failed to decode the request: {e}"))
+            }
+            _ => Ok(None),
+        }
+    }
+}
+
+impl Behalf {
+    /// Returns the impersonated user. Only a caller with full access may assert a local user. An
+    /// access token authenticates itself, and its scope may restrict its creator's permissions.
+    ///
+    /// # Errors
+    /// Returns the reason for the denial.
+    pub(super) fn holder(
+        &self,
+        says: &Caller,
+        admin_group: &str,
+        service: &dyn AdminService,
+    ) -> Result<Caller, String> {
+        match &self.pass {
+            Pass::User(uid) => vouched(*uid, says, admin_group),
+            Pass::Token(Hidden(shown)) => service.guest(shown, admin_group, &self.request),
+        }
+    }
+}
+
+/// Returns the local user that the caller asserts, if the caller may impersonate users.
+pub(super) fn vouched(uid: u32, says: &Caller, admin_group: &str) -> Result<Caller, String> {
+    if says.admin && says.is_trusted() {
+        return Ok(Caller::known(uid, None, admin_group));
+    }
+    Err(format!(
+        "user `{}` may not act on behalf of other users: run it as root, or as `hacluster` in the \
+         group `{admin_group}`",
+        says.user
+    ))
+}

@@ -1,0 +1,214 @@
+//! Enrollment of remote nodes. A machine presents a token issued for its name and receives a
+//! certificate that contains only that name. It has no node id, Raft log or CA key, and accepts
+//! commands from any peer with a member certificate.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::ca::{self, NewKey};
+use super::join::{self, Doorkeeper, JoinAnswer, JoinRequest, decode, good_until, knock};
+use super::node::{Settings, load, make_dir, read, write};
+use super::{ADMIN_GROUP, Error, Paths, Token, tls};
+use crate::clock;
+use crate::raft::{ClusterChange, Level, Raft, State};
+use crate::terms::{CrmExit, NodeName};
+
+/// A remote node's configuration, written by `systole remote join`. The last field may be edited.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct RemoteConfig {
+    /// Name of the cluster.
+    pub cluster_name: String,
+    /// Identity of the cluster.
+    pub cluster: Uuid,
+    /// Name of this remote node.
+    pub name: NodeName,
+    /// Members of this group have full access.
+    pub admin_group: String,
+}
+
+impl RemoteConfig {
+    fn path(paths: &Paths) -> PathBuf {
+        paths.data.join("remote.toml")
+    }
+
+    /// Whether this machine is enrolled as a remote node.
+    pub fn is_there(paths: &Paths) -> bool {
+        Self::path(paths).exists()
+    }
+
+    /// Loads the configuration.
+    ///
+    /// # Errors
+    /// Fails if this machine is not a remote node, or the file is invalid.
+    pub fn load(paths: &Paths) -> Result<Self, Error> {
+        let path = Self::path(paths);
+        if !path.exists() {
+            return Err(Error::Refused {
+                exit: CrmExit::CONFIG,
+                message: format!(
+                    "this machine is not a remote node: create a token with `systole token \
+                     --remote NAME` on a member, then run `systole remote join TOKEN` here ({} is \
+                     missing)",
+                    path.display()
+                ),
+            });
+        }
+        let config: Self = load(&path)?;
+        let set = Settings::load(paths)?;
+        Ok(Self {
+            admin_group: set.admin_group.unwrap_or(config.admin_group),
+            ..config
+        })
+    }
+}
+
+/// The response to a successful enrollment.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Enrolled {
+    pub(super) name: NodeName,
+    pub(super) cluster_name: String,
+    /// PEM.
+    pub(super) ca: String,
+    /// PEM.
+    pub(super) certificate: String,
+}
+
+impl Enrolled {
+    /// Stores the remote node's identity. The configuration is written last, because it marks the
+    /// machine as enrolled.
+    pub(super) fn settle(
+        self,
+        paths: &Paths,
+        cluster: Uuid,
+        key: &NewKey,
+    ) -> Result<RemoteConfig, Error> {
+        let config = RemoteConfig {
+            cluster_name: self.cluster_name,
+            cluster,
+            name: self.name,
+            admin_group: ADMIN_GROUP.into(),
+        };
+        write(&paths.data.join("ca.pem"), &self.ca)?;
+        let pair = key.key_pem.clone() + &self.certificate;
+        write(&paths.data.join("remote.pem"), &pair)?;
+        let text = toml::to_string_pretty(&config).map_err(|e| Error::Config {
+            path: RemoteConfig::path(paths).display().to_string(),
+            detail: e.to_string(),
+        })?;
+        write(&RemoteConfig::path(paths), &text)?;
+        Ok(config)
+    }
+}
+
+impl Doorkeeper {
+    pub(super) async fn enrol(
+        &self,
+        raft: &Raft,
+        secret: &str,
+        request: &str,
+    ) -> Result<Enrolled, Error> {
+        let request = decode(request)?;
+        let key = ca::key_of(&request)?;
+        // Check that this member can sign before consuming the token.
+        self.authority(&raft.local())?;
+        let hash = Token::hash(secret);
+        let change = ClusterChange::Enrol {
+            hash: hash.clone(),
+            now_s: clock::wall_s(),
+            key,
+        };
+        let outcome = join::propose(raft, change).await?;
+        if let Some(message) = outcome.message() {
+            let exit = outcome.exit();
+            return Err(Error::Refused { exit, message });
+        }
+        let state = raft.barrier().await?;
+        let name = state.tokens.get(&hash).and_then(|t| t.remote.clone());
+        let name = name.ok_or_else(|| Error::Refused {
+            exit: CrmExit::EXPIRED,
+            message:
+                "the token no longer exists: create a new one with `systole token --remote NAME`"
+                    .into(),
+        })?;
+        let (authority, ca) = self.authority(&state)?;
+        let until_s = good_until(&state.cib, clock::wall_s());
+        let certificate = authority.sign_remote(&request, self.cluster, &name, until_s)?;
+        tracing::info!("a machine has enrolled as remote node {name}");
+        Ok(Enrolled {
+            name,
+            cluster_name: state.name.clone(),
+            ca,
+            certificate: tls::to_pem(&certificate),
+        })
+    }
+}
+
+/// Rejects a remote node name that a member already uses.
+pub(super) fn check_free(state: &State, name: &NodeName) -> Result<(), Error> {
+    match state.member_named(name.as_str()) {
+        None => Ok(()),
+        Some(member) => Err(Error::Refused {
+            exit: CrmExit::EXISTS,
+            message: format!(
+                "`{name}` is a member of this cluster (id {}): give the remote node another name",
+                member.id
+            ),
+        }),
+    }
+}
+
+pub(super) fn refuse_remote(paths: &Paths) -> Result<(), Error> {
+    let path = RemoteConfig::path(paths);
+    if !path.exists() {
+        return Ok(());
+    }
+    Err(Error::Refused {
+        exit: CrmExit::EXISTS,
+        message: format!(
+            "this machine is a remote node: delete {} first, and its resource from the cluster",
+            path.display()
+        ),
+    })
+}
+
+/// Enrolls this machine as the remote node that the token names. Runs before the daemon is started,
+/// and can be retried after a failure.
+///
+/// # Errors
+/// Fails if the token is invalid or the cluster rejects the request.
+pub async fn enrol(paths: &Paths, token: &Token) -> Result<RemoteConfig, Error> {
+    use base64::Engine as _;
+    join::refuse_member(paths)?;
+    refuse_remote(paths)?;
+    make_dir(&paths.data)?;
+    let key_path = paths.data.join("remote.key");
+    let old = key_path.exists().then(|| read(&key_path)).transpose()?;
+    let key = NewKey::create(old.as_deref())?;
+    write(&key_path, &key.key_pem)?;
+    let request = JoinRequest {
+        secret: token.secret.clone(),
+        // A placeholder; the token determines the name.
+        name: NodeName::from("remote"),
+        addresses: Vec::new(),
+        request: base64::engine::general_purpose::STANDARD.encode(&key.request),
+        remote: true,
+        speaks: Level::OURS,
+    };
+    let JoinAnswer::Enrolled(enrolled) = knock(token, &request).await? else {
+        return Err(Error::Tls("unexpected response from the cluster".into()));
+    };
+    let ca = tls::certificate(enrolled.ca.as_bytes(), "the cluster's certificate")?;
+    if tls::fingerprint(&ca) != token.ca_fingerprint {
+        return Err(Error::Tls(
+            "the cluster's response does not match the token".into(),
+        ));
+    }
+    let config = enrolled.settle(paths, token.cluster, &key)?;
+    // The key is now in `remote.pem`. Remove the redundant copy of the secret.
+    if let Err(e) = std::fs::remove_file(&key_path) {
+        return Err(super::node::disk("remove", &key_path, &e));
+    }
+    Ok(config)
+}

@@ -1,0 +1,296 @@
+//! Replicated web authentication state besides the key: issued API tokens and revocations. Each
+//! member writes its own register and reads all of them.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Scope, Sealer, Ticket};
+use crate::clock;
+use crate::process::secrets::Secret;
+use crate::rpc::{AdminRequest, Caller};
+
+/// The owner name of these secrets. It is not a valid XML id, so no resource can have it.
+pub const OWNER: &str = "@web";
+/// Secret name for the web CA's key and certificate. The token signing key is derived from it.
+const AUTHORITY: &str = "authority";
+/// Secret name prefix of a register, followed by the member id.
+const REGISTER: &str = "register.";
+
+/// Base for the version of the web CA secret. The older CA must win, because a partitioned node may
+/// have created a newer one that no client trusts yet. The secret with the greater version wins, so
+/// the version decreases with time.
+const NEVER: i64 = 1 << 62;
+/// Range of the tiebreaker, derived from the key, for CAs created in the same millisecond.
+const DRAWS: i64 = 1_000_000;
+
+/// An API token's metadata.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// The token name.
+    pub name: String,
+    /// The scope that limits the creator's permissions.
+    pub scope: Scope,
+    /// The user who created the token.
+    pub user: String,
+    /// Creation time in Unix milliseconds.
+    pub made_ms: i64,
+    /// Expiry in Unix seconds.
+    pub until_s: i64,
+}
+
+/// A revocation of an access token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Ended {
+    /// The API token name or session id.
+    label: String,
+    /// Revokes tokens created up to this time, in Unix milliseconds. Later ones may reuse the name.
+    made_ms: i64,
+    /// The time by which all affected tokens have expired.
+    until_s: i64,
+}
+
+/// The tokens and revocations recorded by one member.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Register {
+    tokens: Vec<Entry>,
+    ended: Vec<Ended>,
+}
+
+impl Register {
+    /// Records a new token.
+    pub fn add(&mut self, entry: Entry) {
+        self.tokens.push(entry);
+    }
+
+    /// Revokes tokens with this label that were created up to `made_ms`.
+    pub fn end(&mut self, label: String, made_ms: i64, until_s: i64) {
+        self.ended.push(Ended {
+            label,
+            made_ms,
+            until_s,
+        });
+    }
+
+    /// Removes expired tokens and revocations.
+    pub fn forget(&mut self, now_s: i64) {
+        self.tokens.retain(|it| it.until_s > now_s);
+        self.ended.retain(|it| it.until_s > now_s);
+    }
+}
+
+/// This member's view of the web authentication state.
+#[derive(Debug, Clone)]
+pub struct Book {
+    secrets: PathBuf,
+}
+
+impl Book {
+    /// Opens the state in this member's secrets directory.
+    pub fn new(secrets: &Path) -> Self {
+        Self {
+            secrets: secrets.to_owned(),
+        }
+    }
+
+    /// Returns the secret names under which the state is replicated, for member ids below
+    /// `next_id`.
+    pub fn names(next_id: u32) -> Vec<(String, String)> {
+        // A removed member may have revoked a token. Entries of much older members have expired.
+        let ids = next_id.saturating_sub(256).max(1)..next_id;
+        let registers = ids.map(|id| format!("{REGISTER}{id}"));
+        let all = std::iter::once(AUTHORITY.to_owned()).chain(registers);
+        all.map(|param| (OWNER.to_owned(), param)).collect()
+    }
+
+    /// Returns the web CA's key and certificate as PEM, or `None` if this member does not have
+    /// them.
+    pub fn authority(&self) -> Option<String> {
+        Secret::read(&self.secrets, OWNER, AUTHORITY).map(|it| it.value)
+    }
+
+    /// Wraps a web CA as a secret to replicate to all members.
+    pub fn new_authority(pem: String, now_ms: i64) -> Secret {
+        let draw = pem
+            .bytes()
+            .fold(0, |drawn, byte| (drawn * 31 + i64::from(byte)) % DRAWS);
+        Secret {
+            rsc: OWNER.to_owned(),
+            param: AUTHORITY.to_owned(),
+            since_ms: Some(NEVER - now_ms * DRAWS - draw),
+            value: pem,
+        }
+    }
+
+    /// Returns the register written by this member.
+    pub fn register(&self, member: u32) -> Register {
+        self.read(&format!("{REGISTER}{member}"))
+    }
+
+    /// Wraps an updated register as a secret to replicate to all members.
+    pub fn new_register(member: u32, register: &Register) -> Secret {
+        Secret {
+            rsc: OWNER.to_owned(),
+            param: format!("{REGISTER}{member}"),
+            value: serde_json::to_string(register).expect("our types have only string map keys"),
+            since_ms: None,
+        }
+    }
+
+    fn read(&self, param: &str) -> Register {
+        let secret = Secret::read(&self.secrets, OWNER, param);
+        let register = secret.map(|it| serde_json::from_str(&it.value));
+        match register {
+            Some(Ok(register)) => register,
+            None => Register::default(),
+            Some(Err(e)) => {
+                tracing::error!("failed to parse the local secret {OWNER}/{param}: {e}");
+                Register::default()
+            }
+        }
+    }
+
+    fn registers(&self) -> Vec<Register> {
+        let files = std::fs::read_dir(self.secrets.join(OWNER)).into_iter();
+        let names = files
+            .flatten()
+            .flatten()
+            .filter_map(|file| file.file_name().into_string().ok());
+        let registers = names.filter(|name| {
+            let member = name.strip_prefix(REGISTER);
+            member.is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_digit()))
+        });
+        registers.map(|name| self.read(&name)).collect()
+    }
+
+    /// Returns the valid API tokens, sorted by name.
+    pub fn tokens(&self, now_s: i64) -> Vec<Entry> {
+        let registers = self.registers();
+        let is_good =
+            |it: &Entry| it.until_s > now_s && !has_ended(&registers, &it.name, it.made_ms);
+        let tokens = registers.iter().flat_map(|it| it.tokens.iter());
+        let mut tokens: Vec<Entry> = tokens.filter(|it| is_good(it)).cloned().collect();
+        tokens.sort_by(|a, b| (&a.name, a.made_ms).cmp(&(&b.name, b.made_ms)));
+        tokens
+    }
+
+    /// Returns the user of an access token, if it is valid and its scope allows the request.
+    ///
+    /// # Errors
+    /// Returns the reason and a remedy.
+    pub fn admit(
+        &self,
+        shown: &str,
+        admin_group: &str,
+        request: &AdminRequest,
+    ) -> Result<Caller, String> {
+        let ticket = self.check(shown, clock::wall_s())?;
+        ticket.scope.allow(request)?;
+        Ok(ticket.caller(admin_group))
+    }
+
+    /// Verifies an access token.
+    ///
+    /// # Errors
+    /// Returns the reason and a remedy.
+    pub fn check(&self, shown: &str, now_s: i64) -> Result<Ticket, String> {
+        let kept = self.authority().ok_or(NO_KEY)?;
+        let ticket = Sealer::new(&kept).open(shown).ok_or(
+            "this access token was not issued by this cluster: create one with `systole token \
+             --web` on a cluster node",
+        )?;
+        let ended = "has expired: create a new one with `systole token --web` on a cluster node";
+        let what = match &ticket.name {
+            Some(name) => format!("the token `{name}`"),
+            None => "this login".to_owned(),
+        };
+        if ticket.until_s <= now_s {
+            return Err(format!("{what} {ended}"));
+        }
+        if has_ended(&self.registers(), &ticket.label(), ticket.made_ms) {
+            return Err(match ticket.name {
+                Some(_) => {
+                    format!("{what} was revoked: create a new one with `systole token --web`")
+                }
+                None => format!("{what} {ended}"),
+            });
+        }
+        Ok(ticket)
+    }
+}
+
+/// A member that was offline when the key was created receives it within seconds.
+const NO_KEY: &str = "this node has no key for access tokens yet: run `systole token --web` on it to create one or \
+     fetch it from the other nodes";
+
+fn has_ended(registers: &[Register], label: &str, made_ms: i64) -> bool {
+    let ended = registers.iter().flat_map(|it| &it.ended);
+    ended
+        .into_iter()
+        .any(|it| it.label == label && made_ms <= it.made_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::access_token::anna;
+    use super::*;
+
+    fn entry(name: &str, made_ms: i64) -> Entry {
+        Entry {
+            name: name.into(),
+            scope: Scope::Read,
+            user: "anna".into(),
+            made_ms,
+            until_s: 60,
+        }
+    }
+
+    #[test]
+    fn revocation_applies_on_members_that_have_the_register() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let book = Book::new(folder.path());
+        let keep = |secret: Secret| secret.write(folder.path()).expect("writable");
+        let why = book.check("x", 0).expect_err("nothing is here");
+        assert!(why.contains("no key"), "{why}");
+        keep(Book::new_authority("kept".into(), 7));
+        let sealed = |ticket: &Ticket| Sealer::new("kept").seal(ticket).expect("short").0;
+        let ticket = Ticket::program(&anna(), "grafana", Scope::Read, 5_000, 60);
+        let session = Ticket::session(&anna(), 5_000);
+        let mut first = Register::default();
+        first.add(entry("grafana", 5_000));
+        keep(Book::new_register(1, &first));
+        assert_eq!(book.check(&sealed(&ticket), 6), Ok(ticket.clone()));
+        assert_eq!(book.tokens(6).len(), 1);
+        let why = book.check(&sealed(&ticket), 65).expect_err("too late");
+        assert!(why.contains("`grafana` has expired"), "{why}");
+
+        let mut second = Register::default();
+        second.end("grafana".into(), 6_000, 65);
+        second.end(session.label(), 5_000, session.latest_s());
+        keep(Book::new_register(2, &second));
+        let why = book.check(&sealed(&ticket), 6).expect_err("revoked");
+        assert!(why.contains("was revoked"), "{why}");
+        assert!(book.check(&sealed(&session), 6).is_err());
+        assert_eq!(book.tokens(6), []);
+        // A newer token with the same name is valid.
+        let later = Ticket::program(&anna(), "grafana", Scope::Read, 7_000, 60);
+        assert_eq!(book.check(&sealed(&later), 8), Ok(later));
+        second.forget(65);
+        assert_eq!(second.ended.len(), 1, "the session could still go on");
+    }
+
+    #[test]
+    fn older_ca_takes_precedence() {
+        let since = |now_ms| Book::new_authority(String::new(), now_ms).since_ms;
+        assert!(since(1_700_000_000_000) > since(1_700_000_000_001));
+    }
+
+    #[test]
+    fn registers_of_removed_members_are_included() {
+        let names = Book::names(3);
+        let params: Vec<&str> = names.iter().map(|it| it.1.as_str()).collect();
+        assert_eq!(params, ["authority", "register.1", "register.2"]);
+        assert_eq!(Book::names(1_000).len(), 257);
+    }
+}

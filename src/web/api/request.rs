@@ -1,0 +1,187 @@
+//! A REST API request and its response: parameters, body, this node's view of the cluster, and the
+//! caller's permissions.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use axum::http::StatusCode;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::formats::Time;
+use super::problem::Problem;
+use crate::cib::{Cib, Command};
+use crate::cli::access::Access;
+use crate::cli::change::version_of;
+use crate::cli::failure::Failure;
+use crate::clock;
+use crate::rpc::{AdminAnswer, AdminRequest, ClusterStatus};
+use crate::web::daemon::Seen;
+use crate::xml::Element;
+
+/// An API request with its context.
+pub(super) struct Ask {
+    /// Read-only snapshot of the cluster, available even without quorum.
+    pub(super) seen: Looking,
+    /// Path and query parameters.
+    pub(super) words: BTreeMap<String, String>,
+    /// The request body.
+    pub(super) body: Vec<u8>,
+    /// The daemon's data directory, for the files that it stores there.
+    pub(super) data: PathBuf,
+}
+
+impl Ask {
+    /// Returns a path parameter, as declared in the route table.
+    pub(super) fn word(&self, name: &str) -> &str {
+        self.words.get(name).map(String::as_str).unwrap_or_default()
+    }
+
+    /// Returns a path or query parameter, if present.
+    pub(super) fn given(&self, name: &str) -> Option<&str> {
+        self.words.get(name).map(String::as_str)
+    }
+
+    /// Parses an optional numeric parameter.
+    pub(super) fn number(&self, name: &str) -> Result<Option<u64>, Problem> {
+        let read = |text: &str| {
+            text.parse().map_err(|_| {
+                let detail = format!("{name}={text:?} is not a number");
+                Problem::new(
+                    StatusCode::BAD_REQUEST,
+                    "usage",
+                    &detail,
+                    "use a non-negative integer",
+                )
+            })
+        };
+        self.given(name).map(read).transpose()
+    }
+
+    /// Parses the JSON body. An empty body is treated as `{}`.
+    pub(super) fn sent<T: DeserializeOwned>(&self) -> Result<T, Problem> {
+        let body = match self.body.as_slice() {
+            [] => b"{}",
+            body => body,
+        };
+        serde_json::from_slice(body).map_err(unreadable)
+    }
+
+    /// Returns live access to the cluster, with the caller's permissions.
+    pub(super) fn cluster(&mut self) -> &mut dyn Access {
+        &mut *self.seen.behind
+    }
+}
+
+/// Cluster access that serves the CIB and status from this request's snapshot, and forwards
+/// everything else to the daemon.
+pub(super) struct Looking {
+    cib: Cib,
+    status: ClusterStatus,
+    behind: Box<dyn Access>,
+}
+
+impl Looking {
+    /// Combines this process's snapshot with the caller's connection to the daemon.
+    pub(super) fn new(seen: Seen, behind: Box<dyn Access>) -> Self {
+        Self {
+            cib: seen.cib,
+            status: seen.status,
+            behind,
+        }
+    }
+
+    /// Returns the view metadata for the response.
+    pub(super) fn view(&self) -> View {
+        let status = &self.status;
+        let me = status.members.iter().find(|it| it.id == status.me);
+        View {
+            node: me.map(|it| it.name.to_string()).unwrap_or_default(),
+            quorate: status.quorate,
+            index: status.index,
+            at: Time::of_ms(clock::wall_ms()),
+        }
+    }
+
+    /// Returns the configuration version of the snapshot.
+    pub(super) fn version(&self) -> String {
+        version_of(&self.cib)
+    }
+}
+
+impl Access for Looking {
+    fn cib(&mut self) -> Result<Cib, Failure> {
+        Ok(self.cib.clone())
+    }
+
+    fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {
+        self.behind.write(command)
+    }
+
+    fn ask(&mut self, request: AdminRequest) -> Result<AdminAnswer, Failure> {
+        match request {
+            AdminRequest::Status => Ok(AdminAnswer::Status(Box::new(self.status.clone()))),
+            request => self.behind.ask(request),
+        }
+    }
+
+    fn live(&self) -> bool {
+        true
+    }
+}
+
+/// The node whose view of the cluster this response shows. A partitioned node's view is stale.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+pub(super) struct View {
+    /// The responding node.
+    pub(super) node: String,
+    /// Whether the node has quorum.
+    pub(super) quorate: bool,
+    /// Index of the latest cluster log entry known to the node.
+    pub(super) index: u64,
+    /// Time of the response.
+    pub(super) at: Time,
+}
+
+/// Deserializes part of the request body.
+pub(super) fn read<T: DeserializeOwned>(value: Value) -> Result<T, Problem> {
+    serde_json::from_value(value).map_err(unreadable)
+}
+
+fn unreadable(e: serde_json::Error) -> Problem {
+    let detail = format!("failed to parse the JSON request body: {e}");
+    let cure = "GET /api/v1/ shows an example of each request";
+    Problem::new(StatusCode::BAD_REQUEST, "usage", &detail, cure)
+}
+
+/// A response body.
+#[derive(Debug)]
+pub(super) enum Answer {
+    /// A JSON object; `view` is added to it.
+    Json(Value),
+    /// Text with the given content type.
+    Text(&'static str, String),
+}
+
+impl Answer {
+    /// Serializes a JSON response.
+    pub(super) fn of(answer: impl Serialize) -> Result<Self, Problem> {
+        serde_json::to_value(answer).map(Self::Json).map_err(unfit)
+    }
+}
+
+/// Converts `crm` JSON output to an API type.
+pub(super) fn shaped<T: DeserializeOwned>(value: Value) -> Result<T, Problem> {
+    serde_json::from_value(value).map_err(unfit)
+}
+
+/// Reports a mismatch between `crm` output and an API type. This is a bug: both are in one binary,
+/// and a test compares them.
+fn unfit(e: serde_json::Error) -> Problem {
+    tracing::error!("failed to convert an API response: {e}");
+    let status = StatusCode::INTERNAL_SERVER_ERROR;
+    let cure = "use crm with --json instead, and please report this bug";
+    Problem::new(status, "failed", &e.to_string(), cure)
+}

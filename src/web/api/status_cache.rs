@@ -1,0 +1,284 @@
+//! Shared status for event stream subscribers. It is computed once per change and sent to each
+//! subscriber as a diff against the state that it last received.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+use tokio::sync::Mutex;
+
+use super::request::Looking;
+use super::status;
+use crate::cib::Cib;
+use crate::cli::access;
+use crate::cli::admin::config_history::entries;
+use crate::cli::cmd::cib::as_json;
+use crate::rpc::{AdminRequest, Caller, authorise};
+use crate::web::metrics::Metrics;
+use crate::web::subscribers::Pages;
+
+/// Debounce delay, since changes come in bursts.
+const GATHERS: Duration = Duration::from_millis(30);
+/// Number of recent configuration changes whose author is available.
+const CHANGES: usize = 20;
+/// Fields that are lists of objects with an `id`.
+const LISTS: [&str; 2] = ["nodes", "resources"];
+/// Volatile fields, which differ on every read and do not count as a change.
+const RESTLESS: [&str; 8] = [
+    "time",
+    "view",
+    "more",
+    "index",
+    "for_ms",
+    "round_trip_us",
+    "remaining_s",
+    "left_ms",
+];
+
+/// A snapshot of the full status.
+pub(super) struct State {
+    /// The log index up to which all changes are included.
+    pub(super) index: u64,
+    /// The status as returned by `GET /status`.
+    pub(super) whole: Map<String, Value>,
+    /// Configuration changes, by log index.
+    pub(super) changes: BTreeMap<u64, Value>,
+    number: u64,
+    admin_group: String,
+    cib: Cib,
+}
+
+impl State {
+    /// Returns whether the caller may still read this state; a subscriber's permissions can be
+    /// revoked.
+    pub(super) fn is_for(&self, caller: &Caller) -> bool {
+        let everything = AdminRequest::Log { last: 0 };
+        authorise(caller, &self.admin_group, &everything, &self.cib).is_ok()
+    }
+}
+
+/// Cache of the latest status.
+pub(super) struct Board {
+    metrics: Arc<Mutex<Metrics>>,
+    pages: Arc<Pages>,
+    socket: PathBuf,
+    newest: Mutex<Option<Arc<State>>>,
+}
+
+impl Board {
+    /// Creates an empty cache.
+    pub(super) fn new(metrics: Arc<Mutex<Metrics>>, pages: Arc<Pages>, socket: PathBuf) -> Self {
+        Self {
+            metrics,
+            pages,
+            socket,
+            newest: Mutex::default(),
+        }
+    }
+
+    /// Returns a state that includes the notification with this number.
+    ///
+    /// # Errors
+    /// Why the daemon did not provide the status.
+    pub(super) async fn after(&self, number: u64) -> Result<Arc<State>, String> {
+        let mut newest = self.newest.lock().await;
+        if let Some(known) = newest.as_ref().filter(|it| it.number >= number) {
+            return Ok(Arc::clone(known));
+        }
+        tokio::time::sleep(GATHERS).await;
+        // A change between here and the daemon's response is included in the state, and is reported
+        // again later.
+        let (number, index) = (self.pages.number(), self.pages.until());
+        let seen = self.metrics.lock().await.seen().await?;
+        let (socket, group, cib) = (
+            self.socket.clone(),
+            seen.measured.admin_group.clone(),
+            seen.cib.clone(),
+        );
+        let told = tokio::task::spawn_blocking(move || {
+            let mut looking = Looking::new(seen, access::at(socket));
+            let status = status::of(&mut looking).ok()?;
+            let Ok(Value::Object(mut whole)) = serde_json::to_value(status) else {
+                return None;
+            };
+            let view = serde_json::to_value(looking.view()).unwrap_or_default();
+            whole.insert("view".to_owned(), view);
+            let changes = entries(&mut looking, AdminRequest::Log { last: CHANGES });
+            let changes = changes.unwrap_or_default().into_iter();
+            let changes = changes.map(|entry| (entry.index, change(&as_json(&entry))));
+            Some((whole, changes.collect()))
+        });
+        let told = told.await.map_err(|e| e.to_string())?;
+        let (whole, changes) = told.ok_or("failed to compute the status")?;
+        let state = Arc::new(State {
+            index,
+            whole,
+            changes,
+            number,
+            admin_group: group,
+            cib,
+        });
+        *newest = Some(Arc::clone(&state));
+        Ok(state)
+    }
+}
+
+/// Returns a change's author and comment. Its content is available from `GET /changes/NUMBER`.
+fn change(entry: &Value) -> Value {
+    json!({
+        "number": entry["number"],
+        "time": entry["at"],
+        "user": entry["user"],
+        "node": entry["node"],
+        "client": entry["client"],
+        "comment": entry["comment"],
+    })
+}
+
+/// Returns the full state, for a subscriber whose previous state is unknown. Any object whose id is
+/// not listed has been removed.
+pub(super) fn everything(state: &Map<String, Value>) -> Map<String, Value> {
+    let ids = |name: &str| -> Value {
+        let all = state.get(name).and_then(Value::as_array).into_iter();
+        all.flatten().map(|one| one["id"].clone()).collect()
+    };
+    let order = LISTS.map(|name| (name.to_owned(), ids(name)));
+    let mut told = state.clone();
+    told.insert("order".to_owned(), Value::Object(Map::from_iter(order)));
+    told
+}
+
+/// Returns the diff from `old` to `new`: the changed fields and, for object lists, the changed
+/// objects, plus all ids if any were added or removed. Returns `None` if only volatile fields
+/// differ.
+pub(super) fn difference(
+    old: &Map<String, Value>,
+    new: &Map<String, Value>,
+) -> Option<Map<String, Value>> {
+    let differs = |name: &str| new.get(name).map(calm) != old.get(name).map(calm);
+    let news = |name: &&String| !RESTLESS.contains(&name.as_str()) && differs(name);
+    new.keys().find(news)?;
+    let mut told = Map::new();
+    let mut order = Map::new();
+    for (name, value) in new
+        .iter()
+        .filter(|(name, value)| old.get(*name) != Some(value))
+    {
+        let lists = LISTS.contains(&name.as_str()).then(|| {
+            let before = old.get(name).and_then(Value::as_array);
+            (before.map_or(&[][..], Vec::as_slice), value.as_array())
+        });
+        let Some((before, Some(now))) = lists else {
+            told.insert(name.clone(), value.clone());
+            continue;
+        };
+        let changed = now.iter().filter(|one| !before.contains(one));
+        told.insert(name.clone(), changed.cloned().collect());
+        let ids = |all: &[Value]| all.iter().map(|one| one["id"].clone()).collect::<Vec<_>>();
+        if ids(before) != ids(now) {
+            order.insert(name.clone(), ids(now).into());
+        }
+    }
+    if !order.is_empty() {
+        told.insert("order".to_owned(), order.into());
+    }
+    Some(told)
+}
+
+/// Returns the value without its volatile fields.
+fn calm(value: &Value) -> Value {
+    match value {
+        Value::Array(all) => all.iter().map(calm).collect(),
+        Value::Object(object) => {
+            let lasting = object
+                .iter()
+                .filter(|(name, _)| !RESTLESS.contains(&name.as_str()));
+            let lasting = lasting.map(|(name, value)| (name.clone(), calm(value)));
+            Value::Object(lasting.collect())
+        }
+        value => value.clone(),
+    }
+}
+
+/// Returns the fencing records that are new or changed since `old`.
+pub(super) fn fenced<'n>(
+    old: &Map<String, Value>,
+    new: &'n Map<String, Value>,
+) -> impl Iterator<Item = &'n Value> {
+    fn records(state: &Map<String, Value>) -> &[Value] {
+        let records = state
+            .get("more")
+            .and_then(|more| more.pointer("/fencing/history"));
+        records.and_then(Value::as_array).map_or(&[], Vec::as_slice)
+    }
+    let known: BTreeSet<String> = records(old).iter().map(ToString::to_string).collect();
+    let all = records(new).iter();
+    all.filter(move |record| !known.contains(&record.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Applies an event to a status, as the manual tells clients to.
+    fn fold(status: &mut Map<String, Value>, mut event: Map<String, Value>) {
+        let order = event.remove("order").unwrap_or_default();
+        for (name, value) in event {
+            if !LISTS.contains(&name.as_str()) {
+                status.insert(name, value);
+                continue;
+            }
+            let mut all = match status.remove(&name) {
+                Some(Value::Array(all)) => all,
+                _ => Vec::new(),
+            };
+            for one in value.as_array().into_iter().flatten() {
+                match all.iter_mut().find(|it| it["id"] == one["id"]) {
+                    Some(known) => *known = one.clone(),
+                    None => all.push(one.clone()),
+                }
+            }
+            if let Some(ids) = order[&name].as_array() {
+                let find = |id: &Value| all.iter().find(|it| it["id"] == *id).cloned();
+                all = ids.iter().filter_map(find).collect();
+            }
+            status.insert(name, all.into());
+        }
+    }
+
+    fn object(value: Value) -> Map<String, Value> {
+        match value {
+            Value::Object(object) => object,
+            other => panic!("{other} is no object"),
+        }
+    }
+
+    #[test]
+    fn diff_contains_only_changes() {
+        let old = object(json!({
+            "time": 1, "quorate": true, "paths": [{"node": 2, "state": "up", "for_ms": 7}],
+            "resources": [{"id": "a", "on": 1}, {"id": "b", "on": 1}], "nodes": [{"id": "1"}],
+        }));
+        let mut new = old.clone();
+        new.insert("time".into(), 2.into());
+        new.insert(
+            "paths".into(),
+            json!([{"node": 2, "state": "up", "for_ms": 9}]),
+        );
+        assert_eq!(difference(&old, &new), None, "time passes");
+        new.insert(
+            "resources".into(),
+            json!([{"id": "b", "on": 2}, {"id": "c", "on": 1}]),
+        );
+        let told = difference(&old, &new).expect("something is");
+        assert!(!told.contains_key("nodes") && !told.contains_key("quorate"));
+        assert_eq!(told["order"], json!({"resources": ["b", "c"]}));
+        for told in [told, everything(&new)] {
+            let mut folded = old.clone();
+            fold(&mut folded, told);
+            assert_eq!(folded, new);
+        }
+    }
+}

@@ -1,0 +1,280 @@
+//! Localization of the web UI: language selection, and tables of UI strings.
+//!
+//! To add a string, put it in its view's table in `page/words/`, once per language; it becomes a
+//! method of [`Tongue`]. A missing translation does not compile, and an unused placeholder is a
+//! warning.
+
+use std::fmt;
+
+use axum::extract::Query;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use maud::{Markup, Render, html};
+use serde::Deserialize;
+
+use super::remote_access::parse::{as_field, own_place};
+
+/// Name of the cookie that stores the chosen language.
+const COOKIE: &str = "systole_language";
+/// Path of the language switch.
+pub(super) const PATH: &str = "/language";
+
+/// A UI language. Its methods return the UI strings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Tongue {
+    /// English, which is also the language of all `crm` messages.
+    #[default]
+    En,
+    /// German.
+    De,
+    /// Simplified Chinese.
+    Zh,
+}
+
+impl Tongue {
+    /// All languages, in menu order.
+    pub(super) const ALL: [Tongue; 3] = [Tongue::De, Tongue::En, Tongue::Zh];
+
+    /// Returns the language tag for browsers and screen readers.
+    pub(super) fn lang(self) -> &'static str {
+        match self {
+            Self::En => "en",
+            Self::De => "de",
+            Self::Zh => "zh-Hans",
+        }
+    }
+
+    /// Returns the language's name in that language.
+    pub(super) fn own_name(self) -> &'static str {
+        match self {
+            Self::En => "English",
+            Self::De => "Deutsch",
+            Self::Zh => "中文",
+        }
+    }
+
+    /// Returns the language from the cookie, or else from `Accept-Language`.
+    pub(super) fn asked(headers: &HeaderMap) -> Self {
+        let all = |name| {
+            headers
+                .get_all(name)
+                .iter()
+                .filter_map(|it| it.to_str().ok())
+        };
+        let cookies = all(header::COOKIE).flat_map(|it| it.split(';'));
+        let mut chosen = cookies.filter_map(|it| it.trim().strip_prefix(COOKIE)?.strip_prefix('='));
+        let chosen = chosen.find_map(Self::called);
+        chosen.unwrap_or_else(|| {
+            let wanted: Vec<&str> = all(header::ACCEPT_LANGUAGE).collect();
+            Self::accepted(&wanted.join(","))
+        })
+    }
+
+    /// Renders the language links. They need no JavaScript or login, and return to `back`.
+    pub(super) fn choices(self, back: &str) -> Markup {
+        let link = |it: Self| format!("{PATH}?speak={}&back={}", it.lang(), as_field(back));
+        html! {
+            nav.languages aria-label=(self.language()) {
+                @for it in Self::ALL {
+                    a href=(link(it)) lang=(it.lang()) aria-current=[(it == self).then_some("true")] { (it.own_name()) }
+                    " "
+                }
+            }
+        }
+    }
+
+    fn called(lang: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| it.lang() == lang)
+    }
+
+    /// Picks the best language from a header such as `de-AT, en;q=0.8, *;q=0.1`; the first wins a
+    /// tie.
+    fn accepted(wanted: &str) -> Self {
+        let mut best = (0.0, Self::default());
+        for range in wanted.split(',') {
+            let mut parts = range.split(';').map(str::trim);
+            let range = parts.next().unwrap_or_default().to_ascii_lowercase();
+            let weight = parts.find_map(|it| it.strip_prefix("q=").or(it.strip_prefix("Q=")));
+            let weight: f32 = weight.map_or(1.0, |it| it.trim().parse().unwrap_or(0.0));
+            // Ignore the region: a regional variant is better than another language.
+            let known = match range.split('-').next() {
+                Some("en" | "*") => Self::En,
+                Some("de") => Self::De,
+                Some("zh") => Self::Zh,
+                _ => continue,
+            };
+            if weight > best.0 {
+                best = (weight, known);
+            }
+        }
+        best.1
+    }
+}
+
+/// Query parameters of a language link.
+#[derive(Debug, Deserialize)]
+pub(super) struct Choice {
+    speak: String,
+    back: Option<String>,
+}
+
+/// Stores the chosen language in a cookie and redirects back. Needs no JavaScript.
+pub(super) async fn choose(Query(choice): Query<Choice>) -> Response {
+    let Some(tongue) = Tongue::called(&choice.speak) else {
+        return (StatusCode::NOT_FOUND, "unsupported language\n").into_response();
+    };
+    let back = choice.back.as_deref().and_then(own_place);
+    let headers = [
+        (header::LOCATION, back.unwrap_or("/").to_owned()),
+        // `SameSite=Lax`, so that the choice also applies to links from emails.
+        (
+            header::SET_COOKIE,
+            format!(
+                "{COOKIE}={}; Path=/; Max-Age=31536000; SameSite=Lax",
+                tongue.lang()
+            ),
+        ),
+    ];
+    (StatusCode::SEE_OTHER, headers).into_response()
+}
+
+/// Defines a table of UI strings. Each becomes a method of [`Tongue`]:
+///
+/// ```text
+/// texts! {
+///     all_resources { en "All resources" de "Alle Ressourcen" zh "全部资源" }
+///     seen_from(node: &str) -> Markup { en "Seen from {node}." de "Aus Sicht von {node}." zh "来自 {node} 的视图。" }
+///     more(count: usize) {
+///         en "{count} more"
+///         de { count: 1 => "ein weiterer", _ => "{count} weitere" }
+///         zh "另有 {count} 个"
+///     }
+/// }
+/// ```
+///
+/// Placeholders go in braces, wherever the language needs them. In a string that returns
+/// [`maud::Markup`], arguments may be markup; all others are escaped. A language with several forms
+/// names the argument that selects one.
+macro_rules! texts {
+    ($($(#[$note:meta])* $key:ident $(($($put:tt)*))? $(-> $out:ident)? { en $en:tt de $de:tt zh $zh:tt })+) => {
+        impl $crate::web::i18n::Tongue {
+            $($crate::web::i18n::texts! { @text $key [$(#[$note])*] ($($($put)*)?) [$($out)?] $en $de $zh })+
+        }
+    };
+    (@text $key:ident [$($note:tt)*] () [] $en:tt $de:tt $zh:tt) => {
+        $($note)*
+        pub(in crate::web) fn $key(self) -> &'static str {
+            match self {
+                Self::En => $en,
+                Self::De => $de,
+                Self::Zh => $zh,
+            }
+        }
+    };
+    (@text $key:ident [$($note:tt)*] ($($name:ident: $kind:ty),+ $(,)?) [] $en:tt $de:tt $zh:tt) => {
+        $($note)*
+        pub(in crate::web) fn $key(self, $($name: $kind),+) -> String {
+            // One function per language, so that an unused argument causes a warning.
+            fn en($($name: $kind),+) -> String { $crate::web::i18n::texts!(@plain $en) }
+            fn de($($name: $kind),+) -> String { $crate::web::i18n::texts!(@plain $de) }
+            fn zh($($name: $kind),+) -> String { $crate::web::i18n::texts!(@plain $zh) }
+            match self {
+                Self::En => en($($name),+),
+                Self::De => de($($name),+),
+                Self::Zh => zh($($name),+),
+            }
+        }
+    };
+    (@text $key:ident [$($note:tt)*] ($($name:ident: $kind:ty),+ $(,)?) [Markup] $en:tt $de:tt $zh:tt) => {
+        $($note)*
+        pub(in crate::web) fn $key(self, $($name: $kind),+) -> maud::Markup {
+            fn en($($name: $kind),+) -> maud::Markup { $crate::web::i18n::texts!(@markup ($($name)+) $en) }
+            fn de($($name: $kind),+) -> maud::Markup { $crate::web::i18n::texts!(@markup ($($name)+) $de) }
+            fn zh($($name: $kind),+) -> maud::Markup { $crate::web::i18n::texts!(@markup ($($name)+) $zh) }
+            match self {
+                Self::En => en($($name),+),
+                Self::De => de($($name),+),
+                Self::Zh => zh($($name),+),
+            }
+        }
+    };
+    (@plain { $by:ident: $($form:pat => $text:literal),+ $(,)? }) => {
+        match $by { $($form => format!($text)),+ }
+    };
+    (@plain $text:literal) => { format!($text) };
+    // Values bound by a pattern would not be escaped, so only plain paths are allowed here.
+    (@markup $names:tt { $by:ident: $($form:path => $text:literal),+ $(,)? }) => {
+        match $by { $($form => $crate::web::i18n::texts!(@put $names $text)),+ }
+    };
+    (@markup ($($name:ident)+) $text:literal) => {{
+        $(let $name = $crate::web::i18n::Put(&$name);)+
+        maud::PreEscaped(format!($text))
+    }};
+    (@put ($($name:ident)+) $text:literal) => {{
+        $(#[allow(unused_variables, reason = "one of them chose the form")] let $name = $crate::web::i18n::Put(&$name);)+
+        maud::PreEscaped(format!($text))
+    }};
+}
+pub(super) use texts;
+
+/// A placeholder value in markup, escaped unless it is markup itself.
+pub(super) struct Put<T>(pub(super) T);
+
+impl<T: Render> fmt::Display for Put<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.render().into_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn selects_the_most_preferred_language() {
+        for (wanted, expected) in [
+            ("", Tongue::En),
+            ("de", Tongue::De),
+            ("de-AT, en;q=0.9", Tongue::De),
+            ("fr, de;q=0.4, zh-CN;q=0.7, en;q=0.5", Tongue::Zh),
+            ("en;q=0.8,de;q=0.8", Tongue::En),
+            ("de;q=0, zh;q=0.1", Tongue::Zh),
+            ("zh-Hant-TW", Tongue::Zh),
+            ("fr", Tongue::En),
+            ("*, de;q=0.9", Tongue::En),
+            ("de;q=x, ;;, =", Tongue::En),
+        ] {
+            assert_eq!(Tongue::accepted(wanted), expected, "{wanted}");
+        }
+    }
+
+    #[tokio::test]
+    async fn language_choice_is_stored_and_redirects_back() {
+        for tongue in Tongue::ALL {
+            let choice = Choice {
+                speak: tongue.lang().to_owned(),
+                back: Some("/nodes/h%201?x=1".to_owned()),
+            };
+            let answer = choose(Query(choice)).await;
+            assert_eq!(answer.headers()[header::LOCATION], "/nodes/h%201?x=1");
+            let cookie = answer.headers()[header::SET_COOKIE].to_str().expect("text");
+            let mut headers = HeaderMap::new();
+            let other = "systole_theme=dark; ".to_owned();
+            let shown = other + cookie.split(';').next().expect("a cookie");
+            headers.insert(header::COOKIE, shown.parse().expect("a header"));
+            headers.insert(
+                header::ACCEPT_LANGUAGE,
+                "de, zh;q=0.9".parse().expect("a header"),
+            );
+            assert_eq!(Tongue::asked(&headers), tongue);
+        }
+        for back in ["//evil.example", "https://evil.example"] {
+            let choice = Choice {
+                speak: "de".to_owned(),
+                back: Some(back.to_owned()),
+            };
+            let answer = choose(Query(choice)).await;
+            assert_eq!(answer.headers()[header::LOCATION], "/");
+        }
+    }
+}

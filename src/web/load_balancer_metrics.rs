@@ -1,0 +1,140 @@
+//! Metrics of virtual servers and VRRP speakers. Every configured resource has a series for each
+//! node, with 0 where the condition does not hold.
+
+use std::net::SocketAddr;
+
+use crate::balance::status::Picture;
+use crate::cli::show::service_states::{Said, States};
+use crate::counts::Family;
+use crate::vrrp::status::Story;
+
+/// All states of a VRRP speaker.
+const STATES: [&str; 4] = ["master", "backup", "contested", "fault"];
+
+fn flag(yes: bool) -> f64 {
+    f64::from(u8::from(yes))
+}
+
+/// Builds the metric families from the states that the nodes report.
+pub(super) fn of(states: &States) -> Vec<Family> {
+    let mut found = Families::new();
+    for (said, servers) in &states.virtual_servers {
+        found.virtual_server(said, servers);
+    }
+    for said in &states.speakers {
+        found.speaker(said);
+    }
+    let Families {
+        running,
+        quorum,
+        up,
+        weight,
+        state,
+    } = found;
+    vec![running, quorum, up, weight, state]
+}
+
+struct Families {
+    running: Family,
+    quorum: Family,
+    up: Family,
+    weight: Family,
+    state: Family,
+}
+
+impl Families {
+    fn new() -> Self {
+        Self {
+            running: Family::gauge(
+                "systole_virtual_server_running",
+                "Whether a node is health-checking the real servers of a virtual server.",
+            ),
+            quorum: Family::gauge(
+                "systole_virtual_server_quorum",
+                "Whether a node sees enough available real servers.",
+            ),
+            up: Family::gauge(
+                "systole_real_server_up",
+                "Whether a real server passes all health checks of a node.",
+            ),
+            weight: Family::gauge(
+                "systole_real_server_weight",
+                "Weight that a node gives a real server for new connections; 0 if it gets none.",
+            ),
+            state: Family::gauge(
+                "systole_vrrp_state",
+                "State of a VRRP speaker on its node; 1 for the current state.",
+            ),
+        }
+    }
+
+    fn virtual_server(&mut self, said: &Said<Picture>, servers: &[SocketAddr]) {
+        for (node, picture) in &said.nodes {
+            let labels = [("node", node.as_str()), ("resource", &said.id)];
+            let picture = picture.as_ref();
+            self.running.add(&labels, flag(picture.is_some()));
+            let has_quorum = picture.is_some_and(|it| it.quorum);
+            self.quorum.add(&labels, flag(has_quorum));
+            for at in servers {
+                let mut all = picture.iter().flat_map(|it| &it.servers);
+                let server = all.find(|server| server.at == *at);
+                let at = at.to_string();
+                let labels = [labels[0], labels[1], ("server", &at)];
+                let is_up = server.is_some_and(|it| it.trouble.is_none());
+                self.up.add(&labels, flag(is_up));
+                let weight = server.map_or(0, |it| it.weight);
+                self.weight.add(&labels, f64::from(weight));
+            }
+        }
+    }
+
+    fn speaker(&mut self, said: &Said<Story>) {
+        for (node, story) in &said.nodes {
+            for state in STATES {
+                let labels = [
+                    ("node", node.as_str()),
+                    ("resource", &said.id),
+                    ("state", state),
+                ];
+                let is_so = story.as_ref().is_some_and(|it| it.state == state);
+                self.state.add(&labels, flag(is_so));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cib::Cib;
+    use crate::cli::admin::facts::facts_of;
+    use crate::xml::{Limits, parse};
+
+    #[test]
+    fn configured_resources_have_series_before_any_report() {
+        let text = "<cib validate-with='pacemaker-4.0' admin_epoch='0' epoch='1' num_updates='1'><configuration><crm_config/>\
+            <nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources><clone id='all'><primitive id='lb' \
+            class='ocf' provider='systole' type='VirtualServer'><instance_attributes id='i'>\
+            <nvpair id='i1' name='address' value='192.0.2.100 80'/>\
+            <nvpair id='i2' name='config' value='real_server 10.0.0.1 80 { TCP_CHECK { } }'/></instance_attributes></primitive>\
+            </clone><primitive id='gw' class='ocf' provider='systole' type='vrrp'/></resources><constraints/></configuration>\
+            <status/></cib>";
+        let cib = Cib::new(parse(text.as_bytes(), &Limits::CIB).expect("well-formed"));
+        let text = crate::web::exposition::write(
+            &of(&States::all(&facts_of(&cib))),
+            crate::web::exposition::Form::Prometheus,
+        );
+        for line in [
+            "systole_virtual_server_running{node=\"n2\",resource=\"lb\"} 0",
+            "systole_virtual_server_quorum{node=\"n1\",resource=\"lb\"} 0",
+            "systole_real_server_up{node=\"n1\",resource=\"lb\",server=\"10.0.0.1:80\"} 0",
+            "systole_real_server_weight{node=\"n2\",resource=\"lb\",server=\"10.0.0.1:80\"} 0",
+            "systole_vrrp_state{node=\"n1\",resource=\"gw\",state=\"contested\"} 0",
+        ] {
+            assert!(
+                text.contains(&format!("{line}\n")),
+                "{line} is not in\n{text}"
+            );
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! The login page, which exchanges a one-time code printed on a cluster node for a session cookie.
+//! It needs no JavaScript and reveals nothing about the cluster to unauthenticated clients.
+
+use std::net::IpAddr;
+
+use axum::body::{Body, to_bytes};
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+
+use super::admission::{Gate, PATIENCE, Refusal, authority, refused, shown, text};
+use super::parse;
+use crate::rpc::{GuestAsk, Hidden, Scope};
+use crate::web::i18n::Tongue;
+
+/// Name of the session cookie. With this prefix, browsers send it only to the host that set it, and
+/// only over TLS.
+pub(super) const COOKIE: &str = "__Host-systole";
+/// Cookie lifetime: the maximum length of a session. The token inside expires sooner.
+const LASTS_S: u32 = 12 * 3600;
+/// Cookie lifetime for an API token, such as on a wall display. This is the maximum that browsers
+/// allow.
+const TOKEN_LASTS_S: u32 = 400 * 86_400;
+/// Length that separates login codes (shorter) from tokens (longer).
+const CODE_LETTERS: usize = 64;
+
+/// Content security policy: no external resources, no external requests and no framing.
+pub(super) const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+                                 form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+const STYLE: &str = include_str!("../assets/style.css");
+const ICONS: &str = include_str!("../assets/icons.svg");
+
+/// Maximum size of a login form.
+const BYTES: usize = 4096;
+
+/// Returns the session cookie for a token.
+pub(super) fn cookie(ticket: &Hidden) -> HeaderValue {
+    set(&ticket.0, LASTS_S)
+}
+
+fn set(value: &str, lasts_s: u32) -> HeaderValue {
+    let cookie =
+        format!("{COOKIE}={value}; Path=/; Max-Age={lasts_s}; Secure; HttpOnly; SameSite=Strict");
+    // Tokens contain only letters, digits, dots and dashes.
+    HeaderValue::try_from(cookie).unwrap_or_else(|_| HeaderValue::from_static(""))
+}
+
+/// Shows the login form, or accepts a code from the form or from a link.
+pub(super) async fn login(gate: &Gate, who: IpAddr, head: Parts, body: Body) -> Response {
+    let say = Tongue::asked(&head.headers);
+    let query = head.uri.query().unwrap_or_default().to_owned();
+    let sent = match head.method {
+        Method::GET => query,
+        // Link checkers must not consume the code.
+        Method::HEAD => String::new(),
+        Method::POST if !is_own(&head) => {
+            return refused(StatusCode::FORBIDDEN, "cross-site login request rejected");
+        }
+        Method::POST => match to_bytes(body, BYTES).await {
+            Ok(form) => String::from_utf8_lossy(&form).into_owned(),
+            Err(_) => {
+                return refused(
+                    StatusCode::PAYLOAD_TOO_LARGE,
+                    "the login request is too large",
+                );
+            }
+        },
+        _ => {
+            return refused(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "the login page accepts only GET and POST",
+            );
+        }
+    };
+    let to = parse::field(&sent, "to").unwrap_or_default();
+    let to = parse::own_place(&to).unwrap_or("/");
+    let code = parse::field(&sent, "code").filter(|code| !code.trim().is_empty());
+    let Some(code) = code else {
+        return form(say, StatusCode::OK, to, None);
+    };
+    if let Err(stop) = gate.may_try(who) {
+        return stop.into();
+    }
+    // Accept tokens only by POST: URLs end up in histories and logs, so they may carry only
+    // one-time codes.
+    if code.trim().len() > CODE_LETTERS && head.method == Method::POST {
+        return with_token(say, gate, who, code.trim(), to).await;
+    }
+    match gate.guest(GuestAsk::Enter(Hidden(code))).await {
+        Ok(guest) => match guest.ticket {
+            Some(ticket) => welcome(say, cookie(&ticket), to),
+            None => form(
+                say,
+                StatusCode::SERVICE_UNAVAILABLE,
+                to,
+                Some(&crm("the daemon did not issue an access token")),
+            ),
+        },
+        Err(Refusal::Denied(why)) => {
+            gate.was_wrong(who);
+            form(say, StatusCode::FORBIDDEN, to, Some(&crm(&why)))
+        }
+        Err(Refusal::Trouble(why)) => {
+            form(say, StatusCode::SERVICE_UNAVAILABLE, to, Some(&crm(&why)))
+        }
+    }
+}
+
+/// Logs in with an API token instead of a code, by storing it as the cookie.
+async fn with_token(say: Tongue, gate: &Gate, who: IpAddr, token: &str, to: &str) -> Response {
+    let ticket = Hidden(token.to_owned());
+    let asked = GuestAsk::Whose {
+        ticket: ticket.clone(),
+        active: false,
+    };
+    match gate.guest(asked).await {
+        Ok(guest) if guest.scope == Scope::Metrics => {
+            let why = "this token is only valid for /metrics: create one for the web UI with `systole \
+                 token --web --name NAME --scope read`";
+            form(say, StatusCode::FORBIDDEN, to, Some(&crm(why)))
+        }
+        Ok(_) => welcome(say, set(&ticket.0, TOKEN_LASTS_S), to),
+        Err(Refusal::Denied(why)) => {
+            gate.was_wrong(who);
+            form(say, StatusCode::FORBIDDEN, to, Some(&crm(&why)))
+        }
+        Err(Refusal::Trouble(why)) => {
+            form(say, StatusCode::SERVICE_UNAVAILABLE, to, Some(&crm(&why)))
+        }
+    }
+}
+
+/// Makes the browser repeat the request from our own origin, so that it sends its cookie, if it has
+/// one.
+pub(super) fn again(say: Tongue, to: &str) -> Response {
+    let to = parse::own_place(to).unwrap_or("/");
+    let body = html! { p { a href=(to) { (say.go_on()) } } };
+    let head = html! { meta http-equiv="refresh" content=(format!("0;url={to}")); };
+    page(say, StatusCode::OK, say.go_on(), to, [&head, &body])
+}
+
+/// Ends the session on this node and on all members.
+pub(super) async fn logout(gate: &Gate, head: &Parts) -> Response {
+    let say = Tongue::asked(&head.headers);
+    if head.method == Method::POST && !is_own(head) {
+        let why = "cross-site logout request rejected; you are still logged in";
+        return refused(StatusCode::FORBIDDEN, why);
+    }
+    if head.method != Method::POST {
+        return whole(say, StatusCode::OK, say.log_out(), "/logout", &leaving(say));
+    }
+    if let Some((ticket, _)) = shown(&head.headers)
+        && let Err(Refusal::Trouble(why)) = gate.ask(GuestAsk::Leave(ticket), PATIENCE).await
+    {
+        tracing::warn!("failed to revoke a session; only its cookie was cleared: {why}");
+    }
+    let mut answer = form(
+        say,
+        StatusCode::OK,
+        "/",
+        Some(&html! { (say.you_are_out()) }),
+    );
+    answer.headers_mut().insert(header::SET_COOKIE, set("", 0));
+    answer
+}
+
+/// Returns whether a form was submitted from the same origin.
+fn is_own(head: &Parts) -> bool {
+    match text(&head.headers, "sec-fetch-site") {
+        "" => {
+            let origin = text(&head.headers, "origin").split_once("://");
+            origin.is_some_and(|(_, from)| from == authority(head))
+        }
+        site => site == "same-origin",
+    }
+}
+
+/// Serves the stylesheet at a path that needs no login.
+pub(super) fn style() -> Response {
+    let kept = [
+        (header::CONTENT_TYPE, "text/css; charset=utf-8"),
+        (header::CACHE_CONTROL, "public, max-age=600"),
+    ];
+    (kept, STYLE).into_response()
+}
+
+/// Returns a page that redirects by meta refresh. An HTTP redirect would count as part of the
+/// cross-site navigation, for example from an email, and the browser would not send the cookie.
+fn welcome(say: Tongue, cookie: HeaderValue, to: &str) -> Response {
+    let body = html! {
+        section.answer.ok #answer {
+            svg.sign aria-hidden="true" { use href="#i-ok" {} }
+            h1 { (say.you_are_in()) }
+            p { a href=(to) { (say.go_on()) } }
+        }
+    };
+    let head = html! { meta http-equiv="refresh" content=(format!("0;url={to}")); };
+    let mut answer = page(say, StatusCode::OK, say.logged_in(), to, [&head, &body]);
+    answer.headers_mut().insert(header::SET_COOKIE, cookie);
+    answer
+}
+
+fn form(say: Tongue, status: StatusCode, to: &str, why: Option<&Markup>) -> Response {
+    let body = html! {
+        section.answer.meant #answer aria-labelledby="said" {
+            svg.sign aria-hidden="true" { use href="#i-meant" {} }
+            h1 #said { (say.with_a_code()) }
+            div.stack {
+                @if let Some(why) = why { p role="alert" { strong { (why) } } }
+                p { (say.no_passwords()) }
+            }
+        }
+        form.tile.stack.narrow method="post" action="/login" {
+            input type="hidden" name="to" value=(to);
+            ol.steps {
+                li.stack {
+                    p { (say.on_a_machine()) }
+                    p { code.cmd { "systole token --web" } }
+                    p { (say.link_and_code(5)) }
+                }
+                li.stack {
+                    label.field for="code" { (say.or_type_the_code()) }
+                    input #code name="code" autocomplete="one-time-code" autocapitalize="characters" spellcheck="false"
+                        required size="22" aria-describedby="code-like";
+                    p.dim #code-like { (say.code_looks_like(&html! { code { "K7QP-2M9X-4DTW-8HRC" } })) }
+                    p.dim { (say.or_a_token()) }
+                    button.do { (say.log_in()) }
+                }
+            }
+        }
+    };
+    let back = format!("/login?to={}", parse::as_field(to));
+    whole(say, status, say.log_in(), &back, &body)
+}
+
+fn leaving(say: Tongue) -> Markup {
+    html! {
+        section.answer.meant #answer {
+            svg.sign aria-hidden="true" { use href="#i-meant" {} }
+            h1 { (say.log_out_of_it()) }
+            form method="post" action="/logout" { button.do { (say.log_out()) } " " a href="/" { (say.stay()) } }
+        }
+    }
+}
+
+/// Renders an English message from the daemon, with commands in backticks shown as code.
+fn crm(text: &str) -> Markup {
+    html! {
+        span lang="en" {
+            @for (at, part) in text.split('`').enumerate() {
+                @if at % 2 == 0 { (part) } @else { code.cmd { (part) } }
+            }
+        }
+    }
+}
+
+fn whole(say: Tongue, status: StatusCode, title: &str, back: &str, body: &Markup) -> Response {
+    page(say, status, title, back, [&html! {}, body])
+}
+
+/// Renders a login page. A language change returns to `back`.
+fn page(
+    say: Tongue,
+    status: StatusCode,
+    title: &str,
+    back: &str,
+    [head, body]: [&Markup; 2],
+) -> Response {
+    let page = html! {
+        (DOCTYPE)
+        html lang=(say.lang()) {
+            head {
+                meta charset="utf-8";
+                title { (title) " - Systole" }
+                meta name="viewport" content="width=device-width";
+                meta name="color-scheme" content="light dark";
+                link rel="stylesheet" href="/login.css";
+                (head)
+            }
+            body {
+                (PreEscaped(ICONS))
+                main #main tabindex="-1" { (body) }
+                footer.foot { (say.choices(back)) }
+            }
+        }
+    };
+    let kind = [(header::CONTENT_TYPE, "text/html; charset=utf-8")];
+    (status, kind, page.into_string()).into_response()
+}

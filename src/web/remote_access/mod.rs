@@ -1,0 +1,21 @@
+//! Remote access: TLS, an admission check, and access tokens that the daemon verifies. Admitted
+//! clients get the same web UI as local users.
+//!
+//! Inputs: connections from other hosts; the daemon's verification of their tokens.
+//! Outputs: web UI responses, cookies, and rejections that state the remedy.
+//! Side effects: listens on its port, uses the daemon's client socket, reads this host's settings.
+
+mod admission;
+mod login;
+pub mod parse;
+mod rate_limit;
+mod tls;
+
+// Released library paths.
+#[doc(hidden)]
+pub use parse as words;
+
+#[cfg(test)]
+mod tests;
+
+pub(super) use tls::keep;

@@ -1,0 +1,457 @@
+//! Tests of admission and login against a mock daemon that handles only tokens, and of the TLS
+//! listener.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::http::{Request, StatusCode, header};
+use axum::routing::get;
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::mpsc;
+
+use super::admission::Gate;
+use crate::cib::Cib;
+use crate::clock::{Mono, wall_ms, wall_s};
+use crate::rpc::{
+    AdminAnswer, AdminCall, AdminRequest, AdminService, Book, Caller, ChangeNotice, Founding,
+    Grant, Guest, GuestAsk, GuestTold, Hidden, Listening, Notes, Paths, Scope, Sealer,
+    SiteAuthority, Taken, Ticket, serve_tools,
+};
+use crate::terms::CrmExit;
+use crate::web::auth::Visit;
+use crate::web::serve::Ends;
+
+const KEPT: &str = "what all members keep";
+
+/// A mock daemon that only authenticates web clients.
+struct Daemon {
+    book: Book,
+    notes: Notes,
+}
+
+impl Daemon {
+    fn told(&self, ask: GuestAsk) -> Result<GuestTold, String> {
+        let guest = |ticket: &Ticket, sealed| {
+            Ok(GuestTold::Guest(Guest {
+                caller: ticket.caller("haclient"),
+                scope: ticket.scope,
+                ticket: sealed,
+            }))
+        };
+        match ask {
+            GuestAsk::Enter(Hidden(code)) => {
+                let digest = Notes::digest(&code).ok_or("no code")?;
+                let Taken::By(caller) = self.notes.take(&digest, Mono::now()) else {
+                    return Err("used: `systole token --web` makes another one".into());
+                };
+                let ticket = Ticket::session(&caller, wall_ms());
+                let sealed = Sealer::new(KEPT).seal(&ticket)?;
+                guest(&ticket, Some(sealed))
+            }
+            GuestAsk::Whose { ticket, .. } => guest(&self.book.check(&ticket.0, wall_s())?, None),
+            _ => Ok(GuestTold::Text(String::new())),
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl AdminService for Daemon {
+    fn cib(&self) -> Cib {
+        Cib::empty()
+    }
+
+    async fn admin(&self, _: Caller, _: Grant, request: AdminRequest) -> AdminAnswer {
+        let AdminRequest::Call(name, body) = request else {
+            panic!("only guests are asked about");
+        };
+        let Ok(AdminCall::Guests(ask)) = AdminCall::read(&name, body) else {
+            panic!("only guests are asked about");
+        };
+        match self.told(ask) {
+            Ok(told) => AdminAnswer::Json(serde_json::to_value(told).expect("JSON")),
+            Err(why) => AdminAnswer::failed(CrmExit::INSUFFICIENT_PRIV, why),
+        }
+    }
+
+    async fn subscribe(&self, _: Caller, _: Grant) -> mpsc::Receiver<ChangeNotice> {
+        mpsc::channel(1).1
+    }
+}
+
+struct House {
+    gate: Arc<Gate>,
+    daemon: Arc<Daemon>,
+    paths: Paths,
+    _door: Listening,
+    _dir: TempDir,
+}
+
+/// Test handler that reports whether the request passes the cross-site check.
+async fn who(visit: Visit) -> String {
+    assert!(visit.has_ticket() && visit.is_local().is_ok());
+    format!("meant: {}", visit.is_meant().is_ok())
+}
+
+async fn house(settings: &str) -> House {
+    let dir = TempDir::new().expect("a temporary directory");
+    let paths = Paths::new(Some(dir.path().join("node")));
+    let founding = Founding {
+        cluster_name: "shop".into(),
+        name: "host1".into(),
+        addresses: vec!["127.0.0.1:5405".parse().expect("an address")],
+        lease_addresses: Vec::new(),
+    };
+    crate::rpc::init(&paths, founding).expect("made");
+    let text = std::fs::read_to_string(paths.config()).expect("written") + settings;
+    std::fs::write(paths.config(), text).expect("writable");
+    let secrets = paths.data.join("secrets");
+    let kept = Book::new_authority(KEPT.into(), wall_ms());
+    kept.write(&secrets).expect("writable");
+    let daemon = Arc::new(Daemon {
+        book: Book::new(&secrets),
+        notes: Notes::default(),
+    });
+    let service = Arc::clone(&daemon) as Arc<dyn AdminService>;
+    let door = serve_tools(&paths.socket, "haclient", service).await;
+    let routes = Router::new()
+        .route("/", get(who).post(who))
+        .route("/metrics", get(who))
+        .route("/api/v1/events", get(async || "so much"))
+        .route("/assets/{name}", get(async || "for all"));
+    let gate = Arc::new(Gate::new(&paths, routes));
+    gate.is_called(vec!["host1".into(), "192.0.2.11".into()]);
+    House {
+        gate,
+        daemon,
+        paths,
+        _door: door.expect("listens"),
+        _dir: dir,
+    }
+}
+
+fn anna() -> Caller {
+    Caller {
+        uid: 1000,
+        user: "anna".into(),
+        groups: vec!["haclient".into()],
+        admin: true,
+        own: false,
+    }
+}
+
+fn token(scope: Scope) -> String {
+    let ticket = Ticket::program(&anna(), "p", scope, wall_ms(), 60);
+    Sealer::new(KEPT).seal(&ticket).expect("short").0
+}
+
+/// A response: status, relevant headers and body.
+struct Answer {
+    status: StatusCode,
+    cookie: String,
+    location: String,
+    text: String,
+}
+
+impl House {
+    async fn ask(&self, from: &str, line: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+        let (method, path) = line.split_once(' ').expect("a method and a path");
+        let mut request = Request::builder().method(method).uri(path);
+        if !headers.iter().any(|it| it.0 == "host") {
+            request = request.header("host", "host1:7630");
+        }
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let request = request
+            .body(Body::from(body.to_owned()))
+            .expect("a request");
+        let peer = SocketAddr::new(from.parse().expect("an address"), 40_000);
+        let answer = self.gate.answer(Ends { peer, own: None }, request).await;
+        let header = |name| {
+            let value = answer
+                .headers()
+                .get(name)
+                .map(|it| it.to_str().expect("text"));
+            value.unwrap_or_default().to_owned()
+        };
+        assert!(header(header::CONTENT_SECURITY_POLICY).contains("frame-ancestors 'none'"));
+        let (status, cookie, location) = (
+            answer.status(),
+            header(header::SET_COOKIE),
+            header(header::LOCATION),
+        );
+        let bytes = to_bytes(answer.into_body(), 1 << 20).await.expect("short");
+        Answer {
+            status,
+            cookie,
+            location,
+            text: String::from_utf8(bytes.to_vec()).expect("text"),
+        }
+    }
+}
+
+const HERE: &str = "192.0.2.7";
+
+#[tokio::test]
+async fn login_code_is_exchanged_for_a_cookie_once() {
+    let house = house("").await;
+    let page = [("accept", "text/html,*/*")];
+    let away = house.ask(HERE, "GET /nodes/h%201", &page, "").await;
+    assert_eq!(away.status, StatusCode::SEE_OTHER);
+    assert_eq!(away.location, "/login?to=/nodes/h%25201");
+    let form = house
+        .ask(HERE, "GET /login?to=/nodes/h%25201", &page, "")
+        .await;
+    assert!(
+        form.text.contains(r#"value="/nodes/h%201""#),
+        "{}",
+        form.text
+    );
+
+    let code = house.daemon.notes.make(&anna(), Mono::now());
+    let sent = format!("to=%2F%2Fevil.example&code={code}");
+    let own = [("sec-fetch-site", "same-origin")];
+    let foreign = [("sec-fetch-site", "cross-site")];
+    let forged = house.ask(HERE, "POST /login", &foreign, &sent).await;
+    assert_eq!(forged.status, StatusCode::FORBIDDEN);
+    let done = house.ask(HERE, "POST /login", &own, &sent).await;
+    assert_eq!(done.status, StatusCode::OK, "{}", done.text);
+    assert!(!done.text.contains("evil"), "{}", done.text);
+    for guard in [
+        "__Host-systole=",
+        "; Secure",
+        "; HttpOnly",
+        "; SameSite=Strict",
+        "; Path=/;",
+    ] {
+        assert!(done.cookie.contains(guard), "{}", done.cookie);
+    }
+    let again = house
+        .ask(HERE, &format!("GET /login?code={code}"), &page, "")
+        .await;
+    assert_eq!(again.status, StatusCode::FORBIDDEN);
+    assert!(again.text.contains("systole token --web") && again.cookie.is_empty());
+
+    let cookie = done.cookie.split(';').next().expect("a cookie");
+    let inside = house.ask(HERE, "GET /", &[("cookie", cookie)], "").await;
+    assert_eq!(
+        inside.text, "meant: false",
+        "no browser says nothing of where it begins"
+    );
+    let inside = house
+        .ask(HERE, "POST /", &[("cookie", cookie), own[0]], "")
+        .await;
+    assert_eq!(inside.text, "meant: true");
+    let out = house
+        .ask(HERE, "POST /logout", &[("cookie", cookie), own[0]], "")
+        .await;
+    assert!(
+        out.cookie.contains("systole=;") && out.cookie.contains("Max-Age=0"),
+        "{}",
+        out.cookie
+    );
+}
+
+#[tokio::test]
+async fn api_tokens_are_limited_to_their_scope() {
+    let house = house("").await;
+    let away = house.ask(HERE, "GET /", &[], "").await;
+    assert_eq!(away.status, StatusCode::UNAUTHORIZED);
+    assert!(away.text.contains("Authorization: Bearer"), "{}", away.text);
+    for (scope, path, status) in [
+        (Scope::Read, "GET /", StatusCode::OK),
+        (Scope::Metrics, "GET /metrics", StatusCode::OK),
+        (Scope::Metrics, "GET /", StatusCode::FORBIDDEN),
+    ] {
+        let shown = format!("Bearer {}", token(scope));
+        let answer = house
+            .ask(HERE, path, &[("authorization", &shown)], "")
+            .await;
+        assert_eq!(answer.status, status, "{scope} {path}: {}", answer.text);
+    }
+    let for_all = house.ask(HERE, "GET /assets/x", &[], "").await;
+    assert_eq!(for_all.text, "for all");
+}
+
+#[tokio::test]
+async fn each_rejection_names_its_limit() {
+    let house = house("\n[web]\nfrom = ['192.0.2.0/24']\n").await;
+    let other_name = [("host", "evil.example:7630")];
+    let shown = format!("Bearer {}", token(Scope::Write));
+    let large = "x".repeat((64 << 10) + 1);
+    for (from, headers, body, status, cure) in [
+        (
+            "198.51.100.1",
+            &[][..],
+            "",
+            StatusCode::FORBIDDEN,
+            "\"198.51.100.1\"",
+        ),
+        (
+            HERE,
+            &other_name[..],
+            "",
+            StatusCode::MISDIRECTED_REQUEST,
+            "names = ",
+        ),
+        (
+            HERE,
+            &[("authorization", shown.as_str())][..],
+            large.as_str(),
+            StatusCode::PAYLOAD_TOO_LARGE,
+            "64 KiB",
+        ),
+    ] {
+        let answer = house.ask(from, "POST /", headers, body).await;
+        assert_eq!(answer.status, status, "{}", answer.text);
+        assert!(answer.text.contains(cure), "{}", answer.text);
+    }
+    let fits = house
+        .ask(HERE, "POST /", &[("authorization", &shown)], &large[1..])
+        .await;
+    assert_eq!(fits.status, StatusCode::OK, "{}", fits.text);
+
+    // After ten failures of either kind, even a valid code is rejected; other addresses are
+    // unaffected.
+    for guess in 0..10 {
+        let answer = match guess % 2 {
+            0 => {
+                house
+                    .ask(HERE, "GET /login?code=AAAA-AAAA-AAAA-AAAA", &[], "")
+                    .await
+            }
+            _ => {
+                house
+                    .ask(HERE, "GET /", &[("authorization", "Bearer x")], "")
+                    .await
+            }
+        };
+        assert_ne!(answer.status, StatusCode::TOO_MANY_REQUESTS, "{guess}");
+    }
+    let code = house.daemon.notes.make(&anna(), Mono::now());
+    let line = format!("GET /login?code={code}");
+    let late = house.ask(HERE, &line, &[], "").await;
+    assert_eq!(late.status, StatusCode::TOO_MANY_REQUESTS);
+    assert!(late.text.contains("10 wrong codes"), "{}", late.text);
+    assert_eq!(
+        house.ask("192.0.2.8", &line, &[], "").await.status,
+        StatusCode::OK
+    );
+    // Event streams are limited until one is closed.
+    let mut open = Vec::new();
+    let status = loop {
+        let request = Request::get("/api/v1/events").header("host", "host1");
+        let request = request.header("authorization", &shown).body(Body::empty());
+        let peer = SocketAddr::new("192.0.2.10".parse().expect("an address"), 40_000);
+        let ends = Ends { peer, own: None };
+        let answer = house.gate.answer(ends, request.expect("a request")).await;
+        match answer.status() {
+            StatusCode::OK => open.push(answer),
+            status => break status,
+        }
+    };
+    assert_eq!((open.len(), status), (8, StatusCode::TOO_MANY_REQUESTS));
+    let read = to_bytes(open.remove(0).into_body(), 100).await;
+    assert_eq!(read.expect("it is short"), "so much");
+    let again = house
+        .ask(
+            "192.0.2.10",
+            "GET /api/v1/events",
+            &[("authorization", &shown)],
+            "",
+        )
+        .await;
+    assert_eq!(again.status, StatusCode::OK);
+    // The burst limit for requests.
+    let mut answered = 0;
+    while house.ask("192.0.2.9", "GET /login", &[], "").await.status == StatusCode::OK {
+        answered += 1;
+        assert!(answered < 1000, "there is a limit");
+    }
+    assert!(answered >= 60, "{answered}");
+}
+
+#[tokio::test]
+async fn token_is_unverified_without_a_daemon() {
+    let house = house("").await;
+    std::fs::remove_file(&house.paths.socket).expect("it was there");
+    let shown = format!("Bearer {}", token(Scope::Read));
+    let answer = house
+        .ask(HERE, "GET /", &[("authorization", &shown)], "")
+        .await;
+    assert_eq!(answer.text, "meant: false");
+}
+
+/// Connects over TLS like a browser that trusts the CA.
+async fn over_tls(
+    house: &House,
+    alpn: &[&[u8]],
+    versions: &[&'static rustls::SupportedProtocolVersion],
+) -> Result<(Option<Vec<u8>>, String), String> {
+    let authority = SiteAuthority::create("shop").expect("made");
+    let names = ["localhost".to_owned()].into();
+    let site = authority.issue(&names, wall_s()).expect("signed");
+    let (config, named) = super::tls::config(&site)?;
+    house.gate.is_called(named);
+    let mut roots = rustls::RootCertStore::empty();
+    let ca = crate::rpc::certificate_of(&authority.certificate_pem()).expect("a certificate");
+    roots.add(ca).expect("an authority");
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let mut client = rustls::ClientConfig::builder_with_provider(provider)
+        .with_protocol_versions(versions)
+        .map_err(|e| e.to_string())?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    client.alpn_protocols = alpn.iter().map(|it| it.to_vec()).collect();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("a port");
+    let at = listener.local_addr().expect("it has one");
+    let asks = async {
+        let stream = tokio::net::TcpStream::connect(at)
+            .await
+            .map_err(|e| e.to_string())?;
+        let host = "localhost".try_into().expect("a name");
+        let tls = tokio_rustls::TlsConnector::from(Arc::new(client));
+        let mut tls = tls.connect(host, stream).await.map_err(|e| e.to_string())?;
+        let spoken = tls.get_ref().1.alpn_protocol().map(<[u8]>::to_vec);
+        let mut text = Vec::new();
+        if spoken.as_deref() != Some(b"h2") {
+            let ask = b"GET /login HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+            tls.write_all(ask).await.map_err(|e| e.to_string())?;
+            tls.read_to_end(&mut text)
+                .await
+                .map_err(|e| e.to_string())?;
+        }
+        Ok((spoken, String::from_utf8_lossy(&text).into_owned()))
+    };
+    let serves = async {
+        let (stream, peer) = listener.accept().await.expect("somebody comes");
+        let (ends, gate) = (Ends { peer, own: None }, Arc::clone(&house.gate));
+        super::tls::serve(stream, ends, config, gate, false).await;
+    };
+    tokio::join!(asks, serves).0
+}
+
+#[tokio::test]
+async fn serves_http_1_and_2_over_tls_1_3_only() {
+    let house = house("").await;
+    let new = [&rustls::version::TLS13];
+    let (spoken, text) = over_tls(&house, &[b"http/1.1"], &new)
+        .await
+        .expect("answered");
+    assert_eq!(spoken.as_deref(), Some(&b"http/1.1"[..]));
+    assert!(
+        text.starts_with("HTTP/1.1 200") && text.contains("systole token --web"),
+        "{text}"
+    );
+    let (spoken, _) = over_tls(&house, &[b"h2", b"http/1.1"], &new)
+        .await
+        .expect("answered");
+    assert_eq!(spoken.as_deref(), Some(&b"h2"[..]));
+    let old = over_tls(&house, &[], &[&rustls::version::TLS12]).await;
+    assert!(old.is_err(), "{old:?}");
+}

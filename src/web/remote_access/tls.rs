@@ -1,0 +1,231 @@
+//! The listener for remote clients: HTTP/1.1 and HTTP/2 over TLS 1.3, with a certificate that the
+//! daemon issues and renews. Each connection's resources are limited before authentication.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::http::StatusCode;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use hyper_util::service::TowerToHyperService;
+use rustls::ServerConfig;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+
+use super::admission::{Gate, Refusal, refused};
+use crate::process::cannot_listen;
+use crate::rpc::{GuestAsk, GuestTold, Paths, Site, WEB_PORT, WebSettings, names_in};
+use crate::web::serve::Ends;
+
+/// Maximum number of open connections.
+const CONNECTIONS: usize = 256;
+/// Number of further connections that are accepted only to report the limit.
+const TOLD: usize = 16;
+/// Timeout for the TLS handshake and for request headers.
+const HEAD: Duration = Duration::from_secs(10);
+/// Maximum size of request headers.
+const HEAD_BYTES: u32 = 32 << 10;
+/// Maximum number of concurrent HTTP/2 streams per connection.
+const STREAMS: u32 = 64;
+/// Interval for checking for a new certificate. Members that start simultaneously each create a CA,
+/// and soon agree on one.
+const RENEWAL: Duration = Duration::from_secs(10);
+/// Timeout for the first certificate. It may require creating a CA, which waits for unreachable
+/// members.
+const MAKING: Duration = Duration::from_secs(20);
+/// Timeout for a renewal check, during which no connections are accepted.
+const LOOKING: Duration = Duration::from_secs(2);
+/// Retry interval while the daemon is not yet running.
+const AGAIN: Duration = Duration::from_secs(3);
+
+/// Serves these routes to remote clients, if the settings enable remote access.
+pub(in crate::web) async fn keep(paths: Paths, routes: Router) {
+    let settings = match WebSettings::load(&paths) {
+        Ok(settings) if settings.is_open() => settings,
+        Ok(_) => return,
+        Err(e) => return tracing::error!("remote access to the web UI is disabled: {e}"),
+    };
+    let gate = Arc::new(Gate::new(&paths, routes));
+    let (mut site, mut config) = first(&gate).await;
+    let (listener, at) = match bind(&settings).await {
+        Ok(bound) => bound,
+        Err(why) => return tracing::error!("remote access to the web UI is disabled: {why}"),
+    };
+    tracing::info!(
+        "serving the web UI at https://{at}; create a login link with `systole token --web`"
+    );
+    let (places, told) = (
+        Arc::new(Semaphore::new(CONNECTIONS)),
+        Arc::new(Semaphore::new(TOLD)),
+    );
+    let mut renewal = Instant::now() + RENEWAL;
+    loop {
+        let stream = tokio::select! {
+            accepted = listener.accept() => match accepted {
+                Ok((stream, peer)) => Some((stream, peer)),
+                Err(e) => {
+                    // This usually means that file descriptors are exhausted.
+                    tracing::warn!("failed to accept a web UI connection: {e}");
+                    sleep(Duration::from_millis(100)).await;
+                    None
+                }
+            },
+            () = tokio::time::sleep_until(renewal) => {
+                renewal = Instant::now() + RENEWAL;
+                match certified(&gate, Some(&site)).await {
+                    Ok(Some(new)) => (site, config) = new,
+                    Ok(None) => {}
+                    Err(why) => tracing::debug!("failed to renew the web UI certificate; keeping the current one: {why}"),
+                }
+                None
+            }
+        };
+        let Some((stream, peer)) = stream else {
+            continue;
+        };
+        let (place, is_full) = match Arc::clone(&places).try_acquire_owned() {
+            Ok(place) => (place, false),
+            Err(_) => match Arc::clone(&told).try_acquire_owned() {
+                Ok(place) => (place, true),
+                Err(_) => continue,
+            },
+        };
+        let own = stream.local_addr().ok();
+        let (gate, config) = (Arc::clone(&gate), Arc::clone(&config));
+        tokio::spawn(async move {
+            serve(stream, Ends { peer, own }, config, gate, is_full).await;
+            drop(place);
+        });
+    }
+}
+
+/// Binds the configured address, or else all addresses; only IPv4 if the host has no IPv6.
+async fn bind(settings: &WebSettings) -> Result<(TcpListener, SocketAddr), String> {
+    let listen = settings.address().map_err(|e| e.to_string())?;
+    let all = |ip| SocketAddr::new(ip, WEB_PORT);
+    let wanted = listen.unwrap_or_else(|| all(IpAddr::V6(Ipv6Addr::UNSPECIFIED)));
+    let mut bound = TcpListener::bind(wanted).await;
+    if listen.is_none()
+        && let Err(e) = &bound
+        && e.kind() != std::io::ErrorKind::AddrInUse
+    {
+        bound = TcpListener::bind(all(IpAddr::V4(Ipv4Addr::UNSPECIFIED))).await;
+    }
+    let listener = bound.map_err(|e| format!("failed to listen: {}", cannot_listen(wanted, &e)))?;
+    let at = listener.local_addr().map_err(|e| e.to_string())?;
+    Ok((listener, at))
+}
+
+/// Waits for the first certificate; the daemon may be an older release or not yet running. Logs
+/// each distinct error once.
+async fn first(gate: &Gate) -> (Site, Arc<ServerConfig>) {
+    let mut said = String::new();
+    loop {
+        match certified(gate, None).await {
+            Ok(Some(found)) => return found,
+            Ok(None) => {}
+            Err(why) if why != said => {
+                tracing::warn!("waiting for the web UI certificate: {why}");
+                said = why;
+            }
+            Err(_) => {}
+        }
+        sleep(AGAIN).await;
+    }
+}
+
+/// Fetches the server certificate from the daemon. Returns `None` if it is unchanged.
+async fn certified(
+    gate: &Gate,
+    known: Option<&Site>,
+) -> Result<Option<(Site, Arc<ServerConfig>)>, String> {
+    let patience = if known.is_some() { LOOKING } else { MAKING };
+    let site = match gate.ask(GuestAsk::Site, patience).await {
+        Ok(GuestTold::Site(site)) => site,
+        Ok(_) => return Err("unexpected response from the daemon".into()),
+        Err(Refusal::Denied(why) | Refusal::Trouble(why)) => return Err(why),
+    };
+    if known == Some(&site) {
+        return Ok(None);
+    }
+    let (config, names) = config(&site)?;
+    gate.is_called(names);
+    Ok(Some((site, config)))
+}
+
+/// Returns the TLS configuration, and the host names in the certificate.
+pub(super) fn config(site: &Site) -> Result<(Arc<ServerConfig>, Vec<String>), String> {
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(site.chain.as_bytes()).collect();
+    let chain = chain.map_err(|e| format!("failed to parse the web UI certificate: {e}"))?;
+    let names = chain.first().map(|it| names_in(it)).unwrap_or_default();
+    if names.is_empty() {
+        return Err(
+            "the web UI certificate contains no host names, so browsers would reject it".into(),
+        );
+    }
+    let key = PrivateKeyDer::from_pem_slice(site.key.0.as_bytes());
+    let key = key.map_err(|e| format!("failed to parse the key of the web UI certificate: {e}"))?;
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let config = ServerConfig::builder_with_provider(provider)
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .and_then(|it| it.with_no_client_auth().with_single_cert(chain, key));
+    let mut config = config.map_err(|e| format!("failed to use the web UI certificate: {e}"))?;
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    Ok((Arc::new(config), names))
+}
+
+/// Serves one connection until either side closes it.
+pub(super) async fn serve(
+    stream: TcpStream,
+    ends: Ends,
+    config: Arc<ServerConfig>,
+    gate: Arc<Gate>,
+    is_full: bool,
+) {
+    // Handshake failures of unauthenticated clients are not worth logging.
+    let Ok(Ok(stream)) = timeout(HEAD, TlsAcceptor::from(config).accept(stream)).await else {
+        return;
+    };
+    let is_h2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+    let mut http = Builder::new(TokioExecutor::new());
+    http.http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEAD)
+        .max_buf_size(HEAD_BYTES as usize);
+    http.http2()
+        .timer(TokioTimer::new())
+        .keep_alive_interval(HEAD * 2)
+        .keep_alive_timeout(HEAD)
+        .max_header_list_size(HEAD_BYTES)
+        .max_concurrent_streams(STREAMS);
+    // Fix the protocol: auto-detection would wait indefinitely for a client that sends nothing
+    // after the handshake.
+    let http = if is_h2 {
+        http.http2_only()
+    } else {
+        http.http1_only()
+    };
+    let answer = tower::service_fn(move |request: axum::http::Request<_>| {
+        let gate = Arc::clone(&gate);
+        async move {
+            if is_full {
+                let why = format!(
+                    "the limit of {CONNECTIONS} open connections is reached: try again soon"
+                );
+                return Ok(refused(StatusCode::SERVICE_UNAVAILABLE, &why));
+            }
+            Ok::<_, std::convert::Infallible>(gate.answer(ends, request.map(Body::new)).await)
+        }
+    });
+    let served = http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(answer));
+    if let Err(e) = served.await {
+        tracing::debug!("web UI connection from {} closed: {e}", ends.peer);
+    }
+}

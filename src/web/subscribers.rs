@@ -1,0 +1,161 @@
+//! Change notifications for open pages. They carry no content: each page fetches its own data with
+//! its user's permissions.
+
+use std::sync::{Arc, Mutex as Lock, PoisonError};
+use std::time::Duration;
+
+use serde_json::{Map, Value};
+use tokio::sync::{Mutex, Notify, watch};
+
+use super::change_feed::{Happened, Kept};
+use super::daemon::Seen;
+use super::metrics::Metrics;
+use crate::rpc::ChangeNotice;
+
+/// Polling interval for state that is not in the CIB.
+const PULSE: Duration = Duration::from_secs(1);
+/// How long shutdown waits for slow subscribers.
+const FAREWELL: Duration = Duration::from_secs(1);
+/// Maximum number of subscribers.
+const PAGES: usize = 64;
+
+/// The notification hub for open pages and event streams.
+pub(super) struct Pages {
+    number: watch::Sender<u64>,
+    first: Notify,
+    /// The final message, set when the process is about to exit.
+    farewell: watch::Sender<Option<String>>,
+    own: Lock<Map<String, Value>>,
+    kept: Lock<Kept>,
+}
+
+impl Pages {
+    /// Creates a hub without subscribers.
+    pub(super) fn new() -> Self {
+        Self {
+            number: watch::Sender::new(0),
+            first: Notify::new(),
+            farewell: watch::Sender::new(None),
+            own: Lock::default(),
+            kept: Lock::default(),
+        }
+    }
+
+    /// Records that all changes after this log index will be received.
+    pub(super) fn begin(&self, index: u64) {
+        self.kept().begin(index);
+    }
+
+    /// Records these changes.
+    pub(super) fn hear<'n>(&self, notices: impl Iterator<Item = &'n ChangeNotice>) {
+        let mut kept = self.kept();
+        notices.for_each(|notice| kept.hear(notice));
+    }
+
+    /// Returns the changes after this log index, or `None` if they are not retained.
+    pub(super) fn after(&self, index: u64) -> Option<Vec<Happened>> {
+        self.kept().after(index)
+    }
+
+    /// Returns the log index of the latest change.
+    pub(super) fn until(&self) -> u64 {
+        self.kept().until()
+    }
+
+    fn kept(&self) -> std::sync::MutexGuard<'_, Kept> {
+        // A panic cannot leave a partial change behind.
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns this node's most recently polled quorum, lease and network paths.
+    pub(super) fn own(&self) -> Map<String, Value> {
+        let own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
+        own.clone()
+    }
+
+    /// Returns the number of notifications so far.
+    pub(super) fn number(&self) -> u64 {
+        *self.number.borrow()
+    }
+
+    /// Tells all subscribers that this process is exiting and where to reconnect, then waits for
+    /// them to disconnect.
+    pub(super) async fn leave(&self, word: String) {
+        self.farewell.send_replace(Some(word));
+        let end = tokio::time::Instant::now() + FAREWELL;
+        while self.number.receiver_count() > 0 && tokio::time::Instant::now() < end {
+            tokio::time::sleep(FAREWELL / 20).await;
+        }
+    }
+
+    /// Returns a receiver for the final message.
+    pub(super) fn farewell(&self) -> watch::Receiver<Option<String>> {
+        self.farewell.subscribe()
+    }
+
+    /// Notifies subscribers of a change.
+    pub(super) fn tell(&self) {
+        self.number.send_modify(|number| *number += 1);
+    }
+
+    /// Subscribes to notifications. Returns `None` if there are too many subscribers.
+    pub(super) fn listen(&self) -> Option<watch::Receiver<u64>> {
+        if self.number.receiver_count() >= PAGES {
+            return None;
+        }
+        let listener = self.number.subscribe();
+        self.first.notify_one();
+        Some(listener)
+    }
+
+    /// While there are subscribers, polls for changes in the daemon's availability, quorum and
+    /// network paths.
+    pub(super) async fn keep(&self, metrics: Arc<Mutex<Metrics>>) {
+        let mut known = String::new();
+        loop {
+            if self.number.receiver_count() == 0 {
+                self.first.notified().await;
+            }
+            tokio::time::sleep(PULSE).await;
+            let seen = metrics.lock().await.seen().await;
+            *self.own.lock().unwrap_or_else(PoisonError::into_inner) = own(&seen);
+            let now = pulse(&seen);
+            if now != known {
+                known = now;
+                self.tell();
+            }
+        }
+    }
+}
+
+/// Returns the node's local state; empty if the daemon is down.
+fn own(seen: &Result<Seen, String>) -> Map<String, Value> {
+    let Ok(Seen { status, .. }) = seen else {
+        return Map::new();
+    };
+    let fields = [
+        ("quorate", status.quorate.into()),
+        ("index", status.index.into()),
+        ("lease", status.more["lease"].clone()),
+        (
+            "paths",
+            serde_json::to_value(&status.links).unwrap_or_default(),
+        ),
+    ];
+    fields
+        .map(|(name, value)| (name.to_owned(), value))
+        .into_iter()
+        .collect()
+}
+
+/// Returns a fingerprint of the displayed state that is not in the CIB.
+fn pulse(seen: &Result<Seen, String>) -> String {
+    let Ok(Seen { status, .. }) = seen else {
+        return "gone".to_owned();
+    };
+    let trial = status.trial.as_ref().map(|trial| trial.number);
+    let links = status.links.iter().map(|link| (link.node, link.state));
+    let links: Vec<_> = links.collect();
+    let quorate = status.quorate;
+    format!("{quorate} {:?} {trial:?} {links:?}", status.leader)
+}

@@ -1,0 +1,296 @@
+//! Systole's own metrics: how well the cluster is protected, and how close it came to its limits.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::load_balancer_metrics;
+use crate::cib::Cib;
+use crate::cib::config::moves::Move;
+use crate::cli::admin::facts::facts_of;
+use crate::cli::show;
+use crate::clock;
+use crate::counts::{Family, Kind};
+use crate::rpc::{ClusterStatus, PathState};
+
+/// All mechanisms that can protect a node.
+const PROTECTION: [&str; 5] = ["fencing", "watchdog", "lease", "nothing", "unknown"];
+
+fn flag(yes: bool) -> f64 {
+    f64::from(u8::from(yes))
+}
+
+fn seconds(ms: f64) -> f64 {
+    ms / 1000.0
+}
+
+/// Returns the metrics derived from the CIB alone.
+pub(super) fn of_cib(cib: &Cib) -> Vec<Family> {
+    let facts = facts_of(cib);
+    let mut protection = Family::gauge(
+        "systole_node_protection",
+        "Mechanism that stops a lost node before its resources are recovered; 1 for the one in \
+         effect.",
+    );
+    for node in show::protections(cib, &facts) {
+        for by in PROTECTION {
+            let labels = [("by", by), ("node", node.node.as_str())];
+            protection.add(&labels, flag(by == node.by));
+        }
+    }
+    let mut devices = Family::gauge(
+        "systole_fence_device_ok",
+        "Whether a fence device is monitored and its last monitor succeeded.",
+    );
+    for (device, well) in show::fence_device_states(&facts) {
+        devices.add(&[("device", &device)], flag(well));
+    }
+    let moves = Move::all(cib.root(), clock::wall_s());
+    let limited = moves.iter().filter(|it| it.until_s.is_some()).count();
+    let moves = Family::gauge(
+        "systole_moves",
+        "Number of active moves and bans, by whether they expire.",
+    )
+    .with(&[("lifetime", "limited")], limited as f64)
+    .with(&[("lifetime", "forever")], (moves.len() - limited) as f64);
+    let mut families = vec![protection, devices, moves];
+    families.extend(load_balancer_metrics::of(
+        &show::service_states::States::all(&facts),
+    ));
+    families
+}
+
+/// Returns the metrics from the daemon's status of itself and its peers.
+pub(super) fn of_status(status: &ClusterStatus) -> Vec<Family> {
+    let more = &status.more;
+    let me = status.members.iter().find(|it| it.id == status.me);
+    let me = me.map_or_else(|| status.me.to_string(), |me| me.name.to_string());
+    let version = more["version"].as_str().unwrap_or_default();
+    let info = [
+        ("cluster", status.name.as_str()),
+        ("node", &me),
+        ("version", version),
+    ];
+    let gauge = |name, help, value| Family::gauge(name, help).with(&[], value);
+    let lease = &more["lease"];
+    let in_vain = more["coordinator"]["in_vain"]
+        .as_array()
+        .map_or(0, Vec::len);
+    let mut families = vec![
+        Family::gauge(
+            "systole_cluster_info",
+            "Cluster name, node name and version; always 1.",
+        )
+        .with(&info, 1.0),
+        gauge(
+            "systole_quorate",
+            "Whether this node has quorum.",
+            flag(status.quorate),
+        ),
+        gauge(
+            "systole_alone",
+            "Whether this node is acting on its own under no-quorum-policy.",
+            flag(more["alone"] == true),
+        ),
+        gauge(
+            "systole_leader",
+            "Whether this node is the leader.",
+            flag(status.leader == Some(status.me)),
+        ),
+        gauge(
+            "systole_stopping",
+            "Whether this node is shutting down.",
+            flag(!more["leaving"].is_null()),
+        ),
+        Family::new(
+            "systole_lease_near_misses",
+            "Number of renewals at which less than a third of the run lease was left.",
+            Kind::Counter,
+        )
+        .with(&[], number(&lease["near_misses"])),
+        gauge(
+            "systole_longest_pause_seconds",
+            "Longest scheduling delay of the thread that renews the run lease.",
+            seconds(number(&lease["longest_pause_ms"])),
+        ),
+        gauge(
+            "systole_disk_busy_seconds",
+            "Time for which a disk write has been pending without progress.",
+            seconds(number(&more["disk_busy_ms"])),
+        ),
+        gauge(
+            "systole_in_vain_actions",
+            "Number of completed actions that keep being rescheduled. Leader only.",
+            in_vain as f64,
+        ),
+        gauge(
+            "systole_trial_ends_timestamp_seconds",
+            "Deadline of the change awaiting confirmation; 0 if there is none.",
+            status.trial.as_ref().map_or(0.0, |it| it.until_s as f64),
+        ),
+    ];
+    families.extend(paths(status));
+    families.push(certificates(status));
+    families.extend(watchdog(&more["watchdog"]));
+    families
+}
+
+fn number(value: &Value) -> f64 {
+    value.as_f64().unwrap_or(0.0)
+}
+
+/// Counters that are initialized to 0, so that their first increment shows as an increase. Each has
+/// its name, the label for the configured object, and a second label with its values.
+const STARTS: [(&str, &str, &str, &[&str]); 8] = [
+    ("systole_fencing", "node", "result", &["success", "failed"]),
+    (
+        "systole_node_losses",
+        "node",
+        "proof",
+        &["fenced", "watchdog", "lease", "assumed"],
+    ),
+    ("systole_suspicions", "peer", "", &[""]),
+    ("systole_suspicions_withdrawn", "peer", "", &[""]),
+    (
+        "systole_transitions",
+        "",
+        "result",
+        &["complete", "aborted", "failed"],
+    ),
+    (
+        "systole_trials",
+        "",
+        "end",
+        &["confirmed", "returned", "expired"],
+    ),
+    (
+        "systole_queue_full",
+        "",
+        "queue",
+        &["attributes", "executor", "fencer"],
+    ),
+    ("systole_action_failures", "resource", "", &[""]),
+];
+
+/// Aligns the daemon's counters with the configuration: configured objects start at 0, and deleted
+/// ones are dropped.
+pub(super) fn configured(
+    mut families: Vec<Family>,
+    status: &ClusterStatus,
+    cib: &Cib,
+) -> Vec<Family> {
+    let resources = cib.section("resources").into_iter();
+    let ids = resources.flat_map(|all| all.descendants());
+    let ids = ids.filter(|it| matches!(it.tag(), "primitive" | "bundle"));
+    let ids: BTreeSet<&str> = ids.filter_map(|it| it.id()).collect();
+    let nodes: Vec<&str> = status.members.iter().map(|it| it.name.as_str()).collect();
+    let me = name_of(status, status.me);
+    for family in &mut families {
+        family.samples.retain(|sample| {
+            let mut labels = sample.labels.iter();
+            let named = labels.find(|(name, _)| name == "resource");
+            // A bundle's implicit resources have its id as their prefix.
+            let made = |id: &str| {
+                ids.iter()
+                    .any(|bundle| id.starts_with(&format!("{bundle}-")))
+            };
+            named.is_none_or(|(_, id)| ids.contains(id.as_str()) || made(id))
+        });
+        let Some((_, own, other, words)) = STARTS.iter().find(|it| it.0 == family.name) else {
+            continue;
+        };
+        let owners: Vec<&str> = match *own {
+            "" => vec![""],
+            "resource" => ids.iter().copied().collect(),
+            "peer" => nodes.iter().copied().filter(|node| *node != me).collect(),
+            _ => nodes.clone(),
+        };
+        for owner in owners {
+            for word in *words {
+                let mut labels = vec![(*own, owner), (*other, *word)];
+                labels.retain(|(name, _)| !name.is_empty());
+                if *own == "resource" {
+                    labels.extend([("action", "monitor"), ("reason", "exit")]);
+                }
+                family.add(&labels, 0.0);
+            }
+        }
+    }
+    families
+}
+
+fn name_of(status: &ClusterStatus, id: crate::terms::NodeId) -> String {
+    let member = status.members.iter().find(|it| it.id == id);
+    member.map_or_else(|| id.to_string(), |it| it.name.to_string())
+}
+
+fn paths(status: &ClusterStatus) -> [Family; 2] {
+    let mut up = Family::gauge(
+        "systole_path_up",
+        "Whether a peer responds at this address.",
+    );
+    let mut round_trip = Family::gauge(
+        "systole_path_round_trip_seconds",
+        "Round-trip time of this network path.",
+    );
+    for link in &status.links {
+        let (peer, address) = (name_of(status, link.node), link.remote.ip().to_string());
+        let labels = [("address", address.as_str()), ("peer", &peer)];
+        // A path that has not been tried yet has no state to report.
+        if link.state != PathState::Unknown {
+            up.add(&labels, flag(link.state == PathState::Up));
+        }
+        if let Some(us) = link.round_trip_us {
+            round_trip.add(&labels, us as f64 / 1e6);
+        }
+    }
+    [up, round_trip]
+}
+
+fn certificates(status: &ClusterStatus) -> Family {
+    let mut family = Family::gauge(
+        "systole_certificate_expiry_timestamp_seconds",
+        "Expiry time of a certificate.",
+    );
+    for certificate in &status.certificates {
+        let node = name_of(status, certificate.node);
+        family.add(
+            &[("kind", "node"), ("node", &node)],
+            certificate.until_s as f64,
+        );
+    }
+    family
+}
+
+/// Returns the watchdog metrics; empty if there is no watchdog.
+fn watchdog(dog: &Value) -> Vec<Family> {
+    if dog.is_null() {
+        return Vec::new();
+    }
+    let timeout_s = seconds(number(&dog["timeout_ms"]));
+    let gauge = |name, help, value| Family::gauge(name, help).with(&[], value);
+    vec![
+        gauge(
+            "systole_watchdog_armed",
+            "Whether the watchdog is armed to reset this node.",
+            flag(timeout_s > 0.0),
+        ),
+        gauge(
+            "systole_watchdog_timeout_seconds",
+            "Time without a keepalive after which the watchdog resets this node; 0 if it is not \
+             armed.",
+            timeout_s,
+        ),
+        Family::new(
+            "systole_watchdog_near_misses",
+            "Number of watchdog keepalives sent after more than half of the timeout.",
+            Kind::Counter,
+        )
+        .with(&[], number(&dog["near_misses"])),
+        gauge(
+            "systole_watchdog_longest_gap_seconds",
+            "Longest interval between two watchdog keepalives.",
+            seconds(number(&dog["longest_gap_ms"])),
+        ),
+    ]
+}

@@ -1,0 +1,88 @@
+//! Submitted form data, and the possible responses.
+
+use std::collections::BTreeSet;
+
+use axum::http::StatusCode;
+
+use super::layout::Content;
+
+/// The fields of a request.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Sent {
+    fields: Vec<(String, String)>,
+    /// Whether to execute the action rather than preview it.
+    pub(super) does: bool,
+}
+
+impl Sent {
+    /// Wraps form fields or query parameters.
+    pub(super) fn new(fields: Vec<(String, String)>, does: bool) -> Self {
+        Self { fields, does }
+    }
+
+    /// Returns a field's trimmed value, or `None` if it is empty.
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
+        let mut all = self.fields.iter().filter(|(known, _)| known == name);
+        all.next_back()
+            .map(|(_, value)| value.trim())
+            .filter(|it| !it.is_empty())
+    }
+
+    /// Returns a field's untrimmed value, with the browser's CRLF line endings converted to LF.
+    pub(super) fn text(&self, name: &str) -> Option<String> {
+        let mut all = self.fields.iter().filter(|(known, _)| known == name);
+        all.next_back()
+            .map(|(_, value)| value.replace("\r\n", "\n"))
+    }
+
+    /// Returns a copy with one more field.
+    pub(super) fn with(&self, name: &str, value: &str) -> Self {
+        let mut sent = self.clone();
+        sent.fields.push((name.to_owned(), value.to_owned()));
+        sent
+    }
+
+    /// Returns the values of the ticked checkboxes with this name.
+    pub(super) fn ticked(&self, name: &str) -> BTreeSet<&str> {
+        let all = self.fields.iter().filter(|(known, _)| known == name);
+        all.map(|(_, value)| value.as_str()).collect()
+    }
+}
+
+/// A response to the browser.
+pub(super) enum Reply {
+    /// A page.
+    Page(StatusCode, Content),
+    /// A redirect to the page that shows the result of a completed action.
+    See(String),
+    /// A file: its content type and content.
+    File(&'static str, String),
+}
+
+impl From<Content> for Reply {
+    fn from(content: Content) -> Self {
+        Self::Page(StatusCode::OK, content)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn empty_field_counts_as_absent() {
+        let fields = [
+            ("to", " host1 "),
+            ("for", ""),
+            ("rail", "a"),
+            ("rail", "b"),
+            ("text", "a\r\n  b\r\n"),
+        ];
+        let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let sent = Sent::new(fields.to_vec(), true);
+        assert_eq!(sent.get("to"), Some("host1"));
+        assert_eq!((sent.get("for"), sent.get("by")), (None, None));
+        assert_eq!(sent.ticked("rail"), BTreeSet::from(["a", "b"]));
+        assert_eq!(sent.text("text").as_deref(), Some("a\n  b\n"));
+    }
+}

@@ -1,0 +1,97 @@
+//! Links to the same page on other nodes, shown when this node stops responding. They are part of
+//! every page, because a lost node cannot be asked for them.
+
+use std::net::IpAddr;
+
+use maud::{Markup, html};
+
+use super::components::{cmd, name};
+use super::snapshot::Now;
+use crate::web::auth::Visit;
+
+/// Maximum number of nodes linked.
+const NAMED: usize = 4;
+
+/// A member of the cluster.
+struct Machine<'m> {
+    name: &'m str,
+    /// The member's addresses; each network has the same index in every member's list.
+    addresses: Vec<IpAddr>,
+}
+
+/// Renders links to the same view on other nodes, suited to how this browser connects.
+pub(super) fn links(visit: &Visit, now: Option<&Now>) -> Markup {
+    let status = now.filter(|now| now.part.is_none()).map(Now::status);
+    let (mut own, mut others) = (None, Vec::new());
+    for it in status.into_iter().flat_map(|status| &status.members) {
+        let machine = Machine {
+            name: it.name.as_str(),
+            addresses: it.addresses.iter().map(|at| at.ip()).collect(),
+        };
+        if status.is_some_and(|status| status.me == it.id) {
+            own = Some(machine);
+        } else if it.role.runs_resources() && others.len() < NAMED {
+            others.push(machine);
+        }
+    }
+    let (say, place) = (visit.say, &visit.place);
+    let links = html! {
+        @for (at, it) in others.iter().enumerate() {
+            @if at > 0 { (say.comma()) }
+            a href=(format!("https://{}{place}", host(visit.host(), own.as_ref(), it))) { (name(it.name)) }
+        }
+    };
+    html! {
+        @match others.first() {
+            None => p { (say.others_have_it()) },
+            Some(_) if visit.has_ticket() => p { (say.same_page_on(&links)) },
+            Some(other) => p { (say.by_another_machine(&cmd(&format!("ssh -L 9664:localhost:9664 {}", other.name)))) },
+        }
+    }
+}
+
+/// Returns the host and port by which this browser reaches another member, assuming that it reaches
+/// all members the same way.
+fn host(asked: &str, own: Option<&Machine<'_>>, other: &Machine<'_>) -> String {
+    let end = asked.rfind(':').filter(|at| !asked[*at..].contains(']'));
+    let (host, port) = asked.split_at(end.unwrap_or(asked.len()));
+    let own_name = own.map(|own| own.name.to_lowercase());
+    let asked_name = host.to_lowercase();
+    let domain = own_name.and_then(|own| asked_name.strip_prefix(&own).map(str::to_owned));
+    if let Some(domain) = domain.filter(|rest| rest.is_empty() || rest.starts_with('.')) {
+        return format!("{}{domain}{port}", other.name);
+    }
+    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
+    let place = own.and_then(|own| own.addresses.iter().position(|at| Some(*at) == ip));
+    let there = other.addresses.get(place.unwrap_or(0));
+    match there.or(other.addresses.first()) {
+        Some(IpAddr::V6(ip)) => format!("[{ip}]{port}"),
+        Some(IpAddr::V4(ip)) => format!("{ip}{port}"),
+        None => format!("{}{port}", other.name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_use_the_same_address_form_as_the_request() {
+        let machine = |name, addresses: [&str; 2]| Machine {
+            name,
+            addresses: addresses.map(|it| it.parse().expect("an address")).into(),
+        };
+        let own = machine("h1", ["10.0.0.1", "fd00::1"]);
+        let other = machine("h2", ["10.0.0.2", "fd00::2"]);
+        for (asked, there) in [
+            ("10.0.0.1:7630", "10.0.0.2:7630"),
+            ("[fd00::1]:7630", "[fd00::2]:7630"),
+            ("H1.example.org:7630", "h2.example.org:7630"),
+            ("h1", "h2"),
+            ("h10:7630", "10.0.0.2:7630"),
+            ("ha.example.org:7630", "10.0.0.2:7630"),
+        ] {
+            assert_eq!(host(asked, Some(&own), &other), there, "{asked}");
+        }
+    }
+}

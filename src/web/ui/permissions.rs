@@ -1,0 +1,103 @@
+//! Permission checks for the UI. The daemon enforces permissions itself; these checks only tell the
+//! user in advance.
+
+use maud::{Markup, html};
+use uuid::Uuid;
+
+use super::components::crm;
+use super::snapshot::Now;
+use crate::cib::acl::{Acl, Right};
+use crate::cib::{Command, Op, Origin, Target};
+use crate::fencer::Action;
+use crate::rpc::{AdminRequest, Scope, authorise};
+
+/// An operation that requires permission.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Deed {
+    /// Changing the configuration.
+    Configure,
+    /// Changing the configuration with automatic rollback unless confirmed.
+    Try,
+    /// Confirming or rolling back an unconfirmed change.
+    EndTrial,
+    /// Cleaning up failures.
+    CleanUp,
+    /// Fencing a node.
+    Fence,
+}
+
+impl Deed {
+    /// Returns the corresponding daemon request.
+    fn request(self) -> AdminRequest {
+        let (client, seq) = (Uuid::nil(), 0);
+        let command = Box::new(Command::new(Op::Patch, Target::Whole, None));
+        match self {
+            Self::Configure => AdminRequest::Write {
+                client,
+                seq,
+                command,
+            },
+            Self::Try => AdminRequest::Try {
+                client,
+                seq,
+                command,
+                within_s: 0,
+            },
+            Self::EndTrial => AdminRequest::EndTrial {
+                keep: true,
+                comment: String::new(),
+            },
+            Self::CleanUp => AdminRequest::Cleanup {
+                rsc: None,
+                node: None,
+                refresh: false,
+            },
+            Self::Fence => AdminRequest::Fence {
+                node: String::new(),
+                action: Action::Reboot,
+                timeout_ms: 0,
+            },
+        }
+    }
+}
+
+impl Now {
+    /// Checks that the current user can perform this operation now.
+    ///
+    /// # Errors
+    /// The reason, as shown beside the disabled button.
+    pub(super) fn may(&self, deed: Deed) -> Result<(), Markup> {
+        self.has_right(deed)?;
+        if !self.status().quorate {
+            return Err(html! { (self.say.no_majority()) });
+        }
+        Ok(())
+    }
+
+    /// Checks that the current user has permission for this operation. Without it, no button is
+    /// shown.
+    ///
+    /// # Errors
+    /// The reason, as shown in place of the button.
+    pub(super) fn has_right(&self, deed: Deed) -> Result<(), Markup> {
+        if self.scope.allow(&deed.request()).is_err() {
+            let why = match self.scope {
+                Scope::Write => self.say.token_fences_nothing(),
+                _ => self.say.token_is_for_looking(),
+            };
+            return Err(html! { (why) });
+        }
+        let granted = authorise(&self.caller, &self.admin_group, &deed.request(), self.cib());
+        granted.map_err(|denied| crm(&format!("{denied}.")))?;
+        // Any role may request a change; the ACLs decide whether it can write anything.
+        let mut origin = Origin::default();
+        self.caller.sign(&mut origin, self.cib());
+        let root = self.cib().root();
+        match Acl::of(self.cib(), &origin) {
+            Some(acl) if acl.rights(root).values().all(|it| *it != Right::Write) => {
+                Err(html! { (self.say.no_role_lets(&self.caller.user)) })
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Formatting of numbers and lists, and UI strings shared by several views.
+
+use crate::terms::span;
+use crate::web::i18n::{Tongue, texts};
+
+texts! {
+    in_a_shell { en "in a shell" de "auf der Kommandozeile" zh "在命令行中" }
+    node { en "Node" de "Knoten" zh "节点" }
+    state { en "State" de "Zustand" zh "状态" }
+    runs_on { en "Running on" de "Auf" zh "所在节点" }
+    what_changes { en "Configuration diff" de "Was sich ändert" zh "更改内容" }
+    /// Joins the last two names of a list.
+    two(one: &str, other: &str) { en "{one} and {other}" de "{one} und {other}" zh "{one} 和 {other}" }
+    /// The number of items that are not shown.
+    and_more(count: usize) {
+        en "And {count} more."
+        de { count: 1 => "Und ein weiterer Eintrag.", _ => "Und {count} weitere." }
+        zh "另有 {count} 项。"
+    }
+}
+
+impl Tongue {
+    /// Joins two sentences.
+    pub(in crate::web) fn then(self, one: &str, next: &str) -> String {
+        let gap = match self {
+            Self::En | Self::De => " ",
+            Self::Zh => "",
+        };
+        format!("{one}{gap}{next}")
+    }
+
+    /// Returns the list separator.
+    pub(in crate::web) fn comma(self) -> &'static str {
+        match self {
+            Self::En | Self::De => ", ",
+            Self::Zh => "、",
+        }
+    }
+
+    /// Formats a list as `a, b and c`.
+    pub(in crate::web) fn names(self, names: &[String]) -> String {
+        match names {
+            [] => String::new(),
+            [one] => one.clone(),
+            [some @ .., last] => self.two(&some.join(self.comma()), last),
+        }
+    }
+
+    /// Formats a duration for display.
+    pub(in crate::web) fn lasts(self, ms: u64) -> String {
+        match ms {
+            0..1_000 => format!("{ms}\u{a0}ms"),
+            1_000..60_000 => {
+                let seconds = format!("{:.1}", ms as f64 / 1000.0);
+                let seconds = seconds.trim_end_matches(".0");
+                match self {
+                    Self::En | Self::Zh => format!("{seconds}\u{a0}s"),
+                    Self::De => format!("{}\u{a0}s", seconds.replace('.', ",")),
+                }
+            }
+            longer => span::readable(longer.next_multiple_of(1_000)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formats_numbers_and_lists_per_language() {
+        let told = |say: Tongue| {
+            let names = ["a", "b", "c"].map(str::to_owned);
+            (say.names(&names), say.lasts(1_540), say.and_more(1))
+        };
+        let expected = |row: &str, time: &str, more: &str| (row.into(), time.into(), more.into());
+        assert_eq!(
+            told(Tongue::En),
+            expected("a, b and c", "1.5\u{a0}s", "And 1 more.")
+        );
+        let german = expected("a, b und c", "1,5\u{a0}s", "Und ein weiterer Eintrag.");
+        assert_eq!(told(Tongue::De), german);
+        assert_eq!(
+            told(Tongue::Zh),
+            expected("a、b 和 c", "1.5\u{a0}s", "另有 1 项。")
+        );
+    }
+}

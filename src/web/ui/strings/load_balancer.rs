@@ -1,0 +1,26 @@
+//! UI strings for virtual servers and VRRP.
+
+use maud::Markup;
+
+use crate::web::i18n::texts;
+
+texts! {
+    real_servers { en "Real servers" de "Echte Server" zh "真实服务器" }
+    server { en "Server" de "Server" zh "服务器" }
+    seen_from_node(node: &Markup) -> Markup { en "From {node}" de "Von {node} aus" zh "来自 {node}" }
+    server_quorum { en "Quorum" de "Quorum" zh "法定数量" }
+    has_quorum { en "yes" de "ja" zh "有" }
+    no_quorum_of_servers { en "no" de "nein" zh "无" }
+    sorry_serves(at: &str) { en "no, using sorry server {at}" de "nein, {at} antwortet" zh "无，由 {at} 应答" }
+    vrrp_state(state: &str, time: &str, priority: u8) {
+        en "{state} for {time}, priority {priority}"
+        de "{state} seit {time}, Priorität {priority}"
+        zh "{state}，已持续 {time}，优先级 {priority}"
+    }
+    vrrp_master { en "Master" de "Master" zh "主路由器" }
+    with_priority(who: &str, priority: u8) {
+        en "{who}, priority {priority}"
+        de "{who}, Priorität {priority}"
+        zh "{who}，优先级 {priority}"
+    }
+}

@@ -1,0 +1,189 @@
+//! UI strings for the overview.
+
+use maud::Markup;
+
+use crate::cli::analysis::dashboard::State;
+use crate::web::i18n::{Tongue, texts};
+
+/// Services that would stop.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::web) enum Stopped<'s> {
+    One(&'s str),
+    /// A list of names.
+    Some(&'s str),
+    /// Only the number of services.
+    Many(usize),
+    All,
+}
+
+texts! {
+    cannot_decide(node: &str) {
+        en "No quorum: {node} cannot reach a majority of the voters."
+        de "Nichts kann entschieden werden: {node} hört zu wenige der anderen Knoten."
+        zh "无法做出任何决定：{node} 能联系到的其他节点太少。"
+    }
+    votes_here(there: usize, all: usize, node: &str) {
+        en "{there} of {all} votes are reachable. The state of the other nodes is unknown; if \
+             their web UI responds, only {node} is partitioned."
+        de "{there} von {all} Stimmen sind hier. Was andere ausführen, ist nicht bekannt; antwortet deren Seite, ist nur {node} abgeschnitten."
+        zh "此处有 {there}/{all} 票。不知道其他节点在运行什么；如果它们的页面有响应，则只有 {node} 被隔断。"
+    }
+    one_down(service: &str) { en "{service} is not running." de "{service} läuft nicht." zh "{service} 未运行。" }
+    some_down(services: &str) { en "{services} are not running." de "{services} laufen nicht." zh "{services} 未运行。" }
+    many_down(down: usize, all: usize) {
+        en "{down} of {all} services are not running."
+        de "{down} von {all} Diensten laufen nicht."
+        zh "{all} 个服务中有 {down} 个未运行。"
+    }
+    the_other_runs { en "The other service is running." de "Der andere Dienst läuft." zh "另一个服务运行正常。" }
+    the_others_run { en "The other services are running." de "Die anderen Dienste laufen." zh "其他服务运行正常。" }
+    cluster_is_new {
+        en "This cluster is new: no resources are configured yet."
+        de "Dieser Cluster ist neu: Noch läuft nichts."
+        zh "这是一个新集群：还没有运行任何服务。"
+    }
+    none_meant { en "No services are set to run." de "Es soll nichts laufen." zh "没有需要运行的服务。" }
+    one_runs(service: &str) { en "{service} is running." de "{service} läuft." zh "{service} 运行中。" }
+    all_run(count: usize) {
+        en "All {count} services are running."
+        de "Alle {count} Dienste laufen."
+        zh "全部 {count} 个服务运行中。"
+    }
+    /// The headline for a service in a warning state.
+    service_does(service: &str, does: &str) { en "{service} {does}." de "{service} {does}." zh "{service} {does}。" }
+    being_worked_out {
+        en "Computing the node failure forecast."
+        de "Was der nächste Ausfall bewirken würde, wird gerade berechnet."
+        zh "正在推演下一次故障的影响。"
+    }
+
+    /// The node that would have to fail, for [`Tongue::if_it_fails`].
+    machine_named(node: &str) { en "{node}" de "{node}" zh " {node} " }
+    one_more_machine { en "one more node" de "ein weiterer Knoten" zh "再有一个节点" }
+    one_of_machines(count: usize) {
+        en "one of {count} nodes"
+        de "einer von {count} Knoten"
+        zh " {count} 个节点中有一个"
+    }
+    if_it_fails(machine: &str, stopped: Stopped<'_>) {
+        en { stopped:
+            Stopped::One(service) => "If {machine} fails, {service} stops.",
+            Stopped::Some(services) => "If {machine} fails, {services} stop.",
+            Stopped::Many(count) => "If {machine} fails, {count} of them stop.",
+            Stopped::All => "If {machine} fails, they all stop.",
+        }
+        de { stopped:
+            Stopped::One(service) => "Wenn {machine} ausfällt, steht {service} still.",
+            Stopped::Some(services) => "Wenn {machine} ausfällt, stehen {services} still.",
+            Stopped::Many(count) => "Wenn {machine} ausfällt, stehen {count} davon still.",
+            Stopped::All => "Wenn {machine} ausfällt, stehen alle still.",
+        }
+        zh { stopped:
+            Stopped::One(service) => "如果{machine}发生故障，{service} 将停止。",
+            Stopped::Some(services) => "如果{machine}发生故障，{services} 将停止。",
+            Stopped::Many(count) => "如果{machine}发生故障，其中 {count} 个将停止。",
+            Stopped::All => "如果{machine}发生故障，它们将全部停止。",
+        }
+    }
+    any_may_fail {
+        en "The cluster tolerates any single node failure."
+        de "Ein beliebiger Knoten darf ausfallen."
+        zh "任意一个节点发生故障都不会影响服务。"
+    }
+    longest_outage(service: &str, time: &str) {
+        en "The longest outage would be about {time}, for {service}."
+        de "Am längsten stünde dann {service} still, etwa {time}."
+        zh "届时中断最久的是 {service}，约 {time}。"
+    }
+    but_it_needs_you(what: &str) {
+        en "{what} needs attention."
+        de "Aber {what} braucht Hilfe."
+        zh "但 {what} 需要处理。"
+    }
+    but_things_need_you(count: usize) {
+        en "{count} problems need attention."
+        de "Aber {count} Dinge sind zu tun."
+        zh "但有 {count} 项需要处理。"
+    }
+    what_if_one_fails { en "What if a node fails?" de "Was, wenn einer ausfällt?" zh "如果有节点故障会怎样？" }
+
+    needs_you { en "Needs attention" de "Zu tun" zh "需要处理" }
+    the_cluster { en "The cluster" de "Der Cluster" zh "集群" }
+    look_further { en "Details:" de "Mehr dazu:" zh "进一步查看：" }
+
+    services { en "Services" de "Dienste" zh "服务" }
+    service { en "Service" de "Dienst" zh "服务" }
+    count_runs(count: usize) { en { count: 1 => "1 running", _ => "{count} running" } de { count: 1 => "1 läuft", _ => "{count} laufen" } zh "{count} 个运行中" }
+    count_down(count: usize) {
+        en "{count} down"
+        de { count: 1 => "1 ausgefallen", _ => "{count} ausgefallen" }
+        zh "{count} 个中断"
+    }
+    count_off(count: usize) { en "{count} stopped on purpose" de "{count} absichtlich aus" zh "{count} 个按计划停止" }
+    more_of_them(count: usize) {
+        en "And {count} more:"
+        de { count: 1 => "Und eine weitere:", _ => "Und {count} weitere:" }
+        zh "另有 {count} 个："
+    }
+    all_resources { en "all resources" de "alle Ressourcen" zh "全部资源" }
+
+    lately { en "Recent events" de "Zuletzt" zh "最近事件" }
+    all_that_happened { en "All events" de "Alles, was geschah" zh "全部事件" }
+
+    before_takeover {
+        en "Protection"
+        de "Bevor andere übernehmen"
+        zh "其他节点接管之前"
+    }
+    proof_of_loss(proof: &Markup) -> Markup {
+        en "proof of loss: {proof}"
+        de "Beleg für den Ausfall: {proof}"
+        zh "失联证据：{proof}"
+    }
+    votes_there(there: usize, all: usize) {
+        en "Votes: {there} of {all} online."
+        de "Stimmen: {there} von {all} sind da."
+        zh "投票：{there}/{all} 在线。"
+    }
+    nodes_there(there: usize, all: usize) { en "{there} of {all} online" de "{there} von {all} da" zh "{there}/{all} 在线" }
+
+    to_begin { en "Getting started" de "Erste Schritte" zh "开始使用" }
+    let_in_two {
+        en "Add two more nodes"
+        de "Zwei weitere Maschinen aufnehmen"
+        zh "加入另外两台机器"
+    }
+    with_three {
+        en "A cluster of three tolerates the loss of any one node. Each new node needs its own \
+             token:"
+        de "Von dreien darf eine beliebige ausfallen. Jede braucht ein eigenes Token:"
+        zh "有三台机器时，任意一台都可以失效。每台机器需要各自的令牌："
+    }
+    on_the_new_one {
+        en "On the new node, use the printed token:"
+        de "Auf der neuen Maschine, mit dem, was ausgegeben wurde:"
+        zh "在新机器上，使用刚才输出的令牌："
+    }
+    say_what_fences {
+        en "Configure fencing"
+        de "Festlegen, was eine verlorene Maschine ausschaltet"
+        zh "指定如何关闭失联的机器"
+    }
+    or_that_nothing_does {
+        en "Or, if no data is shared, disable fencing:"
+        de "Oder, wo keine Daten geteilt werden, dass nichts es tut:"
+        zh "如果没有共享数据，也可以不关闭："
+    }
+    begin_with_address {
+        en "Add a virtual IP address"
+        de "Mit einer Adresse beginnen"
+        zh "从一个 IP 地址开始"
+    }
+}
+
+impl Tongue {
+    /// Returns the headline for a service and its warning state.
+    pub(in crate::web) fn told_of(self, service: &str, state: &State) -> String {
+        self.service_does(service, &self.does(state))
+    }
+}

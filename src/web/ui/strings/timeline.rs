@@ -1,0 +1,109 @@
+//! UI strings for the timeline.
+
+use maud::Markup;
+
+use crate::web::i18n::texts;
+use crate::web::ui::incident::Sort;
+
+texts! {
+    how_far_back {
+        en "Outages and millisecond times are available since the web server started. Earlier \
+             history includes decisions with their reasons, the last operation of each kind, \
+             configuration changes and fencing."
+        de "Zeiten auf die Millisekunde und Unterbrechungen sind bekannt, seit der Server dieser Seite läuft; aus der Zeit davor Entscheidungen mit ihren Gründen, die letzte Operation jeder Art, Änderungen und Fencing."
+        zh "自本页面的服务器启动以来，记录精确到毫秒的时间和中断；在此之前，有决定及其原因、每类操作的最后一次、配置更改和隔离记录。"
+    }
+    as_text {
+        en "As text"
+        de "Als Text"
+        zh "文本形式"
+    }
+    why_decided { en "Reasons for a decision" de "Warum so entschieden wurde" zh "决定的原因" }
+    to_know_more { en "More details" de "Mehr erfahren" zh "了解更多" }
+    more_before(count: usize) {
+        en "{count} earlier incidents are not shown: use the filter to find them."
+        de "Davor geschah noch mehr ({count}): Der Filter zeigt es."
+        zh "更早还有 {count} 项：请使用筛选查看。"
+    }
+    nothing_fits { en "No events match the filter." de "Nichts Passendes ist geschehen." zh "没有符合条件的事件。" }
+    nothing_failed { en "No recent failures." de "Zuletzt ist nichts fehlgeschlagen." zh "近期没有故障。" }
+    and_was_away(incident: &Markup, service: &str, time: &str) -> Markup {
+        en "{incident}; {service} was down for {time}."
+        de "{incident}; {service} war {time} lang weg."
+        zh "{incident}；{service} 中断 {time}。"
+    }
+
+    filter { en "Filter" de "Filter" zh "筛选" }
+    about { en "Object" de "Über" zh "相关对象" }
+    all { en "all" de "alles" zh "全部" }
+    anybody { en "anyone" de "alle" zh "任何人" }
+    since { en "Since" de "Seit" zh "从" }
+    until { en "Until" de "Bis" zh "到" }
+    show { en "Show" de "Anzeigen" zh "显示" }
+
+    kind { en "Type" de "Art" zh "类型" }
+    course(time: &str) { en "Timeline, 0 to {time}" de "Ablauf, 0 bis {time}" zh "过程，0 至 {time}" }
+    took { en "Duration" de "Dauer" zh "用时" }
+    link_to_this { en "Permalink" de "Link hierauf" zh "此事件的链接" }
+    what_change_was(change: u64) {
+        en "View change {change}"
+        de "Was Änderung {change} war"
+        zh "查看更改 {change}"
+    }
+    sort(sort: Sort) {
+        en { sort:
+            Sort::Change => "Change",
+            Sort::Trigger => "Trigger",
+            Sort::Decision => "Decision",
+            Sort::Action => "Action",
+            Sort::Outage => "Outage",
+        }
+        de { sort:
+            Sort::Change => "Änderung",
+            Sort::Trigger => "Auslöser",
+            Sort::Decision => "Entscheidung",
+            Sort::Action => "Aktion",
+            Sort::Outage => "Unterbrechung",
+        }
+        zh { sort:
+            Sort::Change => "更改",
+            Sort::Trigger => "触发",
+            Sort::Decision => "决定",
+            Sort::Action => "操作",
+            Sort::Outage => "中断",
+        }
+    }
+
+    changed_configuration(user: &str) {
+        en "{user} changed the configuration"
+        de "{user} hat die Konfiguration geändert"
+        zh "{user} 更改了配置"
+    }
+    changed_it_for(user: &str, comment: &str) {
+        en "{user} changed the configuration: {comment}"
+        de "{user} hat die Konfiguration geändert: {comment}"
+        zh "{user} 更改了配置：{comment}"
+    }
+    changed_these(user: &str, objects: &str) {
+        en "{user} changed {objects}"
+        de "{user} hat {objects} geändert"
+        zh "{user} 更改了 {objects}"
+    }
+    changed_many(user: &str, count: usize) {
+        en "{user} changed {count} objects"
+        de "{user} hat {count} Objekte geändert"
+        zh "{user} 更改了 {count} 个对象"
+    }
+    fell_silent(node: &str) {
+        en "{node} stopped responding and was declared lost"
+        de "{node} verstummte und galt dann als verloren"
+        zh "{node} 失去响应，随后被判定为失联"
+    }
+    is_there(node: &str) { en "{node} came online" de "{node} ist da" zh "{node} 已上线" }
+    was_away(service: &str) { en "{service} was down" de "{service} war weg" zh "{service} 中断" }
+    were_lost(nodes: &str, count: usize) {
+        en { count: 1 => "{nodes} was lost", _ => "{nodes} were lost" }
+        de { count: 1 => "{nodes} ist ausgefallen", _ => "{nodes} sind ausgefallen" }
+        zh { count: _ => "{nodes} 失联" }
+    }
+}

@@ -1,0 +1,183 @@
+//! Tests that render views from a CIB, without a daemon.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+
+use super::components::{advised, decoded, encoded, node, told};
+use super::overview::said;
+use super::snapshot::Now;
+use super::{View, failed};
+use crate::cib::Cib;
+use crate::cli::access::on_behalf;
+use crate::cli::analysis::dashboard::Board;
+use crate::cli::analysis::forecast::each_loss;
+use crate::rpc::{Caller, ClusterStatus, Measured, Pass};
+use crate::web::daemon::Seen;
+use crate::web::i18n::Tongue;
+use crate::xml::Limits;
+
+/// A hostile name, with markup and a bidirectional override.
+const ODD: &str = "<b>\"'&amp;\u{202e}gnp";
+
+fn op(rsc: &str, task: &str, rc: i32) -> String {
+    format!(
+        r#"<lrm_resource id="{rsc}" class="ocf" provider="systole" type="Dummy"><lrm_rsc_op id="{rsc}_last_0"
+        operation_key="{rsc}_{task}_0" operation="{task}" call-id="3" rc-code="{rc}" op-status="0" interval="0"
+        exec-time="7" last-rc-change="1000" transition-key="1:1:0:x" transition-magic="0:{rc};1:1:0:x"
+        exit-reason="&lt;script&gt;alert(1)&lt;/script&gt; {odd}"/></lrm_resource>"#,
+        odd = ODD
+            .replace("&amp;", "&amp;amp;")
+            .replace('<', "&lt;")
+            .replace('"', "&quot;")
+    )
+}
+
+/// Returns a CIB with two nodes; `web` runs on the first.
+fn cib(history: &str) -> Cib {
+    let state = |id: u8, lrm: &str| {
+        format!(
+            r#"<node_state id="{id}" uname="h{id}" in_ccm="true" crmd="online" join="member" expected="member">
+            <lrm id="{id}"><lrm_resources>{lrm}</lrm_resources></lrm></node_state>"#
+        )
+    };
+    let text = format!(
+        r#"<cib validate-with="pacemaker-4.0" have-quorum="1" epoch="7" admin_epoch="0" num_updates="0"><configuration><crm_config>
+        <cluster_property_set id="o"><nvpair id="o1" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>
+        <nodes><node id="1" uname="h1"/><node id="2" uname="h2"/></nodes><resources><primitive id="web" class="ocf"
+        provider="systole" type="Dummy"><instance_attributes id="p"><nvpair id="p1" name="password" value="opensesame"/>
+        </instance_attributes></primitive></resources><constraints/></configuration><status>{}{}</status></cib>"#,
+        state(1, history),
+        state(2, "")
+    );
+    Cib::parse(&text, &Limits::STORED).expect("the test's XML is right")
+}
+
+fn now(history: &str, quorate: bool) -> Now {
+    let (cib, status) = (
+        cib(history),
+        ClusterStatus {
+            quorate,
+            name: ODD.into(),
+            ..ClusterStatus::default()
+        },
+    );
+    let verdicts = each_loss(&cib, None).expect("it can be played");
+    let measured = Measured::default();
+    let seen = Seen {
+        status,
+        measured,
+        cib,
+    };
+    // No daemon listens on this socket.
+    let socket = Path::new("/nonexistent/socket");
+    let caller = Caller::known(0, None, "haclient");
+    let reach = Arc::new(|| on_behalf(socket.to_owned(), Pass::User(0)));
+    Now::new(seen, Some(Arc::new(verdicts)), socket, caller, reach)
+}
+
+#[test]
+fn headline_reports_the_most_severe_condition() {
+    for (history, quorate, expected, down) in [
+        (
+            op("web", "start", 0),
+            true,
+            "web is running. The cluster tolerates any single node failure.",
+            0,
+        ),
+        (op("web", "stop", 0), true, "web is not running.", 1),
+        (
+            op("web", "start", 0),
+            false,
+            "No quorum: h1 cannot reach a majority of the voters.",
+            1,
+        ),
+    ] {
+        let now = now(&history, quorate);
+        let said = said(
+            Tongue::En,
+            &now.board,
+            quorate,
+            "h1",
+            now.verdicts.as_deref(),
+        );
+        assert_eq!(
+            (said.sentence.as_str(), said.down),
+            (expected, down),
+            "{said:?}"
+        );
+        assert_eq!(said.face.lit, down > 0);
+    }
+    let empty = Board::of(&Cib::empty(), None);
+    let said = said(Tongue::En, &empty, true, "h1", None);
+    assert_eq!(
+        said.sentence,
+        "This cluster is new: no resources are configured yet."
+    );
+}
+
+#[test]
+fn views_render_and_escape_user_text() {
+    for view in [View::Overview, View::Resources, View::Nodes, View::WhatIf] {
+        let mut now = now(&op("web", "start", 1), true);
+        let content = view.content(&mut now).expect("a view");
+        let html = content.body.into_string();
+        assert!(html.contains("<h1"), "{view:?}: {html}");
+        assert!(
+            !html.contains("<script") && !html.contains("<b>"),
+            "{view:?}: {html}"
+        );
+        assert!(!html.contains("opensesame"), "{view:?}");
+    }
+    let html = node(ODD).into_string();
+    let link = "/nodes/%3Cb%3E%22%27%26amp%3B%E2%80%AEgnp";
+    assert!(html.contains(link) && html.contains("&lt;b&gt;"), "{html}");
+}
+
+#[test]
+fn unknown_resource_gives_the_same_error_as_crm() {
+    let mut now = now("", true);
+    let Err(failure) = View::Resource("wbe".into()).content(&mut now) else {
+        panic!("there is no such resource");
+    };
+    let (status, content) = failed(&failure);
+    assert_eq!(status, StatusCode::NOT_FOUND);
+    let html = content.body.into_string();
+    assert!(
+        html.contains("There is no resource &quot;wbe&quot;."),
+        "{html}"
+    );
+    assert!(html.contains("did you mean &quot;web&quot;?"), "{html}");
+}
+
+#[test]
+fn commands_are_rendered_as_code() {
+    let html =
+        told("It failed. `crm resource cleanup web` ends that; a ` alone is one.").into_string();
+    assert!(
+        html.contains("<code class=\"cmd\">crm resource cleanup web</code> ends that"),
+        "{html}"
+    );
+    assert!(html.ends_with("` alone is one."), "{html}");
+    let html = advised("crm explain web, then crm resource cleanup web").into_string();
+    let both = "<code class=\"cmd\">crm explain web</code>, then <code class=\"cmd\">crm resource cleanup web</code>";
+    assert_eq!(html, both);
+}
+
+#[test]
+fn every_name_round_trips_through_a_url() {
+    for name in [ODD, "a/b", ".", "..", "%41", "plan", "\u{e4}\u{1f600}"] {
+        let path = format!("/resources/{}", encoded(name));
+        assert_eq!(View::at(&path), View::Resource(name.to_owned()), "{path}");
+        assert_eq!(decoded(&encoded(name)).as_deref(), Some(name));
+    }
+    for path in [
+        "/resources/%zz",
+        "/resources/%ff",
+        "/resources/a%4",
+        "/more",
+    ] {
+        assert_eq!(View::at(path), View::Nothing, "{path}");
+    }
+}
