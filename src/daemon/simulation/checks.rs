@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::faults::Device;
 use super::node::TIMING;
-use super::scenario::{EXTERNAL, UNMANAGED};
-use super::takeover::SLOWEST_STOP_MS;
+use super::scenario::{EXTERNAL, SLOWEST_STOP_MS, UNMANAGED};
 use super::terms::Terms;
 use super::world::{Word, World};
 use crate::cib::Cib;

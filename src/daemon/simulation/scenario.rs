@@ -203,6 +203,9 @@ pub const TAKEOVER_SCENARIOS: [Scenario; 7] = [
 /// An address that can move by itself, in scenarios with [`Takeover::Faults`].
 pub(super) const ADDRESS: &str = "address";
 
+/// The longest stop of a service: three times the default grace.
+pub(super) const SLOWEST_STOP_MS: u64 = 6_000;
+
 /// With [`Takeover::Mixed`]: a service of another daemon, which only its agent can stop.
 pub(super) const EXTERNAL: &str = "external";
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::scenario::{ADDRESS, EXTERNAL, Takeover, UNMANAGED};
+use super::scenario::{ADDRESS, EXTERNAL, SLOWEST_STOP_MS, Takeover, UNMANAGED};
 use super::world::{Happens, World};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{Cib, Command};
@@ -14,9 +14,6 @@ use crate::node::stop_plan::StopPlan;
 use crate::node::stop_rules::{LocalResources, StopRules};
 use crate::presence;
 use crate::xml::Element;
-
-/// The longest stop of a service: three times the default grace.
-pub(super) const SLOWEST_STOP_MS: u64 = 6_000;
 
 /// The transient attribute that the operator sets. Its value is the boot in which it was set.
 const MARKER: &str = "marker";
