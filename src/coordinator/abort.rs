@@ -1,30 +1,30 @@
-//! When the world changes under a transition: what stops it, and what comes after it.
-//! Nothing that runs is interrupted; what has not begun is not begun. // rules/cluster §10.1
+//! Transition aborts: why a transition stops early and what happens next. In-flight actions are not
+//! interrupted; pending actions are not started. // rules/cluster §10.1
 
-/// What happens when the transition in hand has nothing more in flight.
+/// What happens once the current transition has no actions in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Completion {
-    /// Idle.
+    /// Go idle.
     Done,
-    /// Idle, without asking the policy again.
+    /// Go idle without rerunning the policy engine.
     Stop,
-    /// Ask the policy again.
+    /// Rerun the policy engine.
     Restart,
 }
 
-/// A transition that is not to be finished.
+/// A request to abort the current transition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Abort {
-    /// Synapses of a lower priority are not begun.
+    /// Synapses with a lower priority are not started.
     pub priority: i64,
-    /// What comes afterwards.
+    /// What happens after the transition ends.
     pub completion: Completion,
-    /// Why, in the field's words.
+    /// The abort reason, in Pacemaker's wording.
     pub text: &'static str,
 }
 
 impl Abort {
-    /// Everything stops, and the policy is asked again.
+    /// Aborts all pending actions and reruns the policy engine.
     pub fn restart(text: &'static str) -> Self {
         Self {
             priority: crate::coordinator::walk::ALL,
@@ -33,7 +33,7 @@ impl Abort {
         }
     }
 
-    /// Everything stops; the policy is asked at the next event only.
+    /// Aborts all pending actions; the policy engine does not run until the next event.
     pub fn stop(text: &'static str) -> Self {
         Self {
             completion: Completion::Stop,
@@ -41,7 +41,8 @@ impl Abort {
         }
     }
 
-    /// Joins a second reason to the first: the more urgent one wins in each respect.
+    /// Merges a second abort into this one, keeping the higher priority and the stronger
+    /// completion.
     pub fn join(&mut self, other: Self) {
         if other.priority > self.priority {
             self.priority = other.priority;

@@ -1,5 +1,5 @@
-//! The loop around the machine. The policy thinks on a thread of its own; everything else is a
-//! message to the daemon, which knows the nodes.
+//! Async driver for the coordinator. The policy engine runs on its own thread; all other effects
+//! are sent to the daemon, which talks to the nodes.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,10 +15,10 @@ use crate::clock::{Mono, wall_s};
 use crate::counts;
 use crate::graph::Graph;
 
-/// Asks the policy: a CIB and the number of the transition before in, a graph out.
+/// Runs the policy engine: takes a CIB and the previous transition number, and returns a graph.
 pub type Planner = Arc<dyn Fn(&Cib, i64) -> Graph + Send + Sync>;
 
-/// The daemon's end of the coordinator.
+/// The daemon's handle to the coordinator.
 #[derive(Clone)]
 pub struct Handle {
     events: mpsc::UnboundedSender<Event>,
@@ -26,22 +26,23 @@ pub struct Handle {
     progress: Arc<Progress>,
 }
 
-/// Counters by which a supervisor tells a hang from idleness.
+/// Counters that let a supervisor distinguish a hang from idleness.
 #[derive(Default)]
 struct Progress {
     steps: AtomicU64,
-    /// The request that the policy is working on; 0 if none.
+    /// The request that the policy engine is working on; 0 if none.
     planning: AtomicU64,
 }
 
-/// The policy follows long chains of colocations by recursion. Only touched pages count.
+/// Stack size of the planner thread: the policy engine recurses along colocation chains. Only
+/// touched pages use memory.
 const PLANNER_STACK: usize = 16 << 20;
 
 impl Handle {
-    /// Tells the coordinator what happened. Its queue is bounded by what it asks for itself, and
-    /// by the writes of the cluster.
+    /// Sends an event to the coordinator. The queue length is bounded by the coordinator's own
+    /// requests and by the cluster's writes.
     pub fn tell(&self, event: Event) {
-        // A coordinator that is gone means that the daemon is going, too.
+        // If the coordinator has exited, the daemon is shutting down too.
         let _ = self.events.send(event);
     }
 
@@ -55,13 +56,13 @@ impl Handle {
         Some(self.progress.planning.load(Ordering::Relaxed)).filter(|plan| *plan != 0)
     }
 
-    /// What status shows.
+    /// Returns the coordinator's status.
     pub fn picture(&self) -> Picture {
         self.picture.lock().expect("no panic while held").clone()
     }
 }
 
-/// Starts the loop; what it wants done arrives on the returned channel.
+/// Starts the driver. Effects arrive on the returned channel.
 pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedReceiver<Effect>) {
     let (events, mut events_in) = mpsc::unbounded_channel();
     let (effects_out, effects) = mpsc::unbounded_channel();
@@ -112,8 +113,8 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
     (handle, effects)
 }
 
-/// The policy has a thread of its own: tokio's blocking pool may be waiting for a hung disk. Its
-/// queue holds one request per change of authority at most.
+/// Starts the policy engine's own thread, because tokio's blocking pool may be waiting for a hung
+/// disk. The queue holds at most one request per change of authority.
 fn start_planner(
     planner: Planner,
     events: mpsc::UnboundedSender<Event>,
@@ -142,7 +143,7 @@ fn start_planner(
         }
     });
     if let Err(e) = spawned {
-        // The first request ends the coordinator, and with it the daemon.
+        // The first plan request then terminates the coordinator, and with it the daemon.
         tracing::error!("failed to start the policy's thread: {e}");
     }
     plans

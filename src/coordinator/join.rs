@@ -1,18 +1,20 @@
-//! Nodes come and go: what presence says of a node becomes its `node_state`. Compared afresh each
-//! time, so that a lost write, a new coordinator and a node that flaps are one case.
+//! Node membership: derives each `node_state` from the failure detector's view of the node. The two
+//! are compared on every step, so a lost write, a new coordinator and a flapping node are handled
+//! alike.
 //!
 //! ```text
-//!   presence            fencing on            fencing off
-//!   Alive, new life     joins, history gone   the same
-//!   Alive, same life    here again            the same
-//!   Suspect             wait                  wait
-//!   Silent              lost: policy fences   wait
-//!   Expired             lost                  lost: it stopped by itself (proof: lease),
-//!                                             or was reset (proof: watchdog)
+//!   peer state                fencing on            fencing off
+//!   Alive, new incarnation    joins, history reset  the same
+//!   Alive, same incarnation   rejoins               the same
+//!   Suspect                   wait                  wait
+//!   Silent                    lost: policy fences   wait
+//!   Expired                   lost                  lost: it stopped its resources (proof: lease),
+//!                                                   or was reset (proof: watchdog)
 //! ```
 //!
-//! What a node does without a lease is what it said when it was granted, not what the CIB says now: a frozen node does
-//! not read the CIB. It is written to its entry, for the next leader.
+//! A node's lease-expiry policy is the one it reported when the lease was granted, not the one in
+//! the current CIB, because a frozen node does not read the CIB. It is stored in the `node_state`
+//! for the next leader.
 
 use crate::cib::config::members::{self, LeftOut};
 use crate::cib::status::attribute;
@@ -26,35 +28,35 @@ use crate::xml::Element;
 use super::minority;
 use super::types::Peer;
 
-/// What a node's entry in the CIB should say.
+/// The desired membership state of a node's `node_state`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wanted {
-    /// Here, in this life.
+    /// Online, with this incarnation.
     Here(u64),
-    /// Not here.
+    /// Offline.
     Gone,
-    /// Nothing is known for certain: leave it.
+    /// The state is uncertain: leave the entry unchanged.
     Undecided,
 }
 
 /// How the loss of a node is proven in this cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Proof {
-    /// The policy has it fenced.
+    /// The policy engine schedules fencing.
     Fencing,
-    /// It stops by itself when its lease has run out.
+    /// The node stops its resources when its lease expires.
     Lease,
-    /// Neither: it goes on without quorum (`ignore`, `freeze`), and nobody can reset it.
+    /// No proof: the node keeps running without quorum (`ignore`, `freeze`) and cannot be reset.
     Nothing,
 }
 
-/// The proof, and the fencing delegate, where a node's own watchdog did it.
+/// The proof and the fencing delegate recorded when a node's own watchdog reset it.
 pub(super) const WATCHDOG: &str = "watchdog";
 
-/// The fencing delegate where an operator has confirmed the loss.
+/// The fencing delegate recorded when an operator confirmed the loss.
 pub(crate) const OPERATOR: &str = "a human";
 
-/// How a loss is proven, from the options in force.
+/// Returns how node loss is proven under the given cluster options.
 pub(super) fn proof(fencing_enabled: bool, no_quorum_policy: &str) -> Proof {
     if fencing_enabled {
         return Proof::Fencing;
@@ -65,7 +67,7 @@ pub(super) fn proof(fencing_enabled: bool, no_quorum_policy: &str) -> Proof {
     }
 }
 
-/// What a node does without a lease, as its entry has it.
+/// Returns the lease-expiry policy recorded in a `node_state`.
 pub(super) fn pledged(state: &Element) -> Option<Pledge> {
     Some(Pledge {
         lets_go: state.get("lets-go")? != "false",
@@ -74,7 +76,8 @@ pub(super) fn pledged(state: &Element) -> Option<Pledge> {
     })
 }
 
-/// Whether a node stops its resources when its lease ends. One that has shut down has dismissed its guard.
+/// Whether a node stops its resources when its lease expires. A node that has shut down has
+/// dismissed its guard.
 pub(super) fn is_bound_by_lease(state: &Element) -> bool {
     state.get("lets-go") != Some("false") && state.get("expected") != Some("down")
 }
@@ -87,11 +90,12 @@ pub(super) fn is_unfenced(state: &Element) -> bool {
         .any(|pair| pair.get("name") == Some("#node-unfenced") && pair.get("value") != Some("0"))
 }
 
-/// What says of a node on which shared disks it obeys its slot.
+/// Name of the attribute that lists the shared disks on which a node watches its SBD slot.
 const DISKS: &str = "sbd-disks";
 
-/// In which life a node is, and on which shared disks it obeys its slot in that: what an earlier life said counts no more, also
-/// where an older release leads, which writes nothing of that.
+/// Returns a node's incarnation and the shared disks on which that incarnation watches its SBD
+/// slot. Disks recorded for an earlier incarnation are ignored, because a leader of an older
+/// release does not update the attribute.
 pub fn obeyed(state: &Element) -> Option<(u64, Disks)> {
     let life = state.get("incarnation")?;
     let (of, disks) = state
@@ -106,7 +110,8 @@ pub fn obeyed(state: &Element) -> Option<(u64, Disks)> {
     Some((life.parse().ok()?, disks))
 }
 
-/// How the loss of one node is proven: by nothing if it did not promise to stop.
+/// Returns how the loss of one node is proven. A lease proves nothing if the node did not promise
+/// to stop its resources.
 pub(super) fn proof_of(proof: Proof, pledge: Option<Pledge>) -> Proof {
     match proof {
         Proof::Lease if pledge.is_some_and(|pledge| !pledge.lets_go) => Proof::Nothing,
@@ -114,13 +119,13 @@ pub(super) fn proof_of(proof: Proof, pledge: Option<Pledge>) -> Proof {
     }
 }
 
-/// What a peer's entry should say.
+/// Returns the desired membership state of a peer.
 pub(super) fn wanted(peer: Peer, state: Option<&Element>, proof: Proof, late: bool) -> Wanted {
     let left_cleanly = state.is_none_or(|s| s.get("expected") == Some("down"));
     match peer {
         Peer::Alive { incarnation } => {
             let dead = state.and_then(|s| s.get("fenced-incarnation"));
-            // Its death is proven, and its last words still arrive.
+            // This incarnation has been fenced; these are delayed heartbeats.
             if dead == Some(incarnation.to_string().as_str()) && !seeded(Bug::CondemnForgotten) {
                 Wanted::Undecided
             } else {
@@ -141,7 +146,7 @@ pub(super) fn wanted(peer: Peer, state: Option<&Element>, proof: Proof, late: bo
     }
 }
 
-/// Whether the entry already says so.
+/// Whether the `node_state` already matches the desired state.
 pub(super) fn is_so(wanted: Wanted, state: Option<&Element>, pledge: Option<Pledge>) -> bool {
     let here = |s: &Element| {
         ["in_ccm", "crmd"]
@@ -163,7 +168,8 @@ pub(super) fn is_so(wanted: Wanted, state: Option<&Element>, pledge: Option<Pled
     }
 }
 
-/// Whether the node has asked for leave in this life. What the one before was told may be written after this one has joined.
+/// Whether this incarnation has requested a shutdown. The shutdown order for the previous
+/// incarnation may be recorded after this one has joined.
 pub(super) fn asks_to_leave(state: &Element) -> bool {
     let transient = state.children_named("transient_attributes");
     let sets = transient.flat_map(|all| all.children_named("instance_attributes"));
@@ -171,12 +177,13 @@ pub(super) fn asks_to_leave(state: &Element) -> bool {
     pairs.any(|pair| pair.get("name") == Some("shutdown") && pair.get("value") != Some("0"))
 }
 
-/// Both forms are in use: a moment or 0, `true`/`online` or not. // rules/cluster §8.3
+/// Accepts both formats: a timestamp or 0, and `true`/`online` or their opposites.
+/// // rules/cluster §8.3
 fn is_set(value: &str) -> bool {
     matches!(value, "true" | "online") || value.parse::<i64>().is_ok_and(|n| n > 0)
 }
 
-/// The write that makes the entry say so.
+/// Returns the commands that bring the `node_state` to the desired state.
 pub(super) fn write(
     cib: &Cib,
     id: NodeId,
@@ -222,8 +229,8 @@ pub(super) fn write(
             }
             let known = state_of(cib, id).and_then(|s| s.get("incarnation"));
             if known != Some(incarnation.to_string().as_str()) && !seeded(Bug::KeepOldHistory) {
-                // A new life of its daemon: what runs there must be looked at again, also where nothing is looked for at the
-                // start, and after a fencing, which may have been a person's word.
+                // New daemon incarnation: the node must be probed again, even if startup probes are
+                // disabled, and also after fencing, which may have been a manual confirmation.
                 let id = id.to_string();
                 commands.push(forget_part(&id, "lrm"));
                 if !keeps_attributes {
@@ -239,7 +246,8 @@ pub(super) fn write(
     Some(commands)
 }
 
-/// The entry of a member whose daemon has never been up: as one that has left.
+/// Returns the `node_state` write for a member whose daemon has never run. It is recorded as
+/// cleanly shut down.
 pub(super) fn never_up(id: NodeId, name: &NodeName) -> Command {
     let mut state = Element::new("node_state")
         .with("id", id.to_string())
@@ -250,8 +258,8 @@ pub(super) fn never_up(id: NodeId, name: &NodeName) -> Command {
     Command::modify("status", state).or_create()
 }
 
-/// The write that lets a member take part in decisions; none if these `<nodes>` do. What is wrong with the elements of others
-/// is left to people.
+/// Returns the write that makes a member visible to the policy engine, or `None` if `<nodes>`
+/// already does. Conflicts with the elements of other nodes are left to the operator.
 pub(super) fn node_entry(nodes: Option<&Element>, id: NodeId, name: &NodeName) -> Option<Command> {
     let id = id.to_string();
     let node = Element::new("node")
@@ -265,7 +273,7 @@ pub(super) fn node_entry(nodes: Option<&Element>, id: NodeId, name: &NodeName) -
     Some(Command::modify("nodes", node).or_create())
 }
 
-/// Whether the entry says that the node's last life was ended by fencing.
+/// Whether the `node_state` records that the node's latest incarnation was fenced.
 pub(super) fn is_known_dead(state: &Element) -> bool {
     let last = state.get("incarnation");
     last.is_some()
@@ -273,7 +281,8 @@ pub(super) fn is_known_dead(state: &Element) -> bool {
         && state.get("expected") == Some("down")
 }
 
-/// What is known of a fenced node from now on: also that the life that was ended is the last one. // rules/cluster §12.1
+/// Returns the commands that record a node as fenced, and the fenced incarnation as its latest.
+/// // rules/cluster §12.1
 pub(super) fn fenced(id: &str, name: &NodeName, life: Option<u64>, by: &str) -> Vec<Command> {
     let mut state = Element::new("node_state")
         .with("id", id)
@@ -294,7 +303,8 @@ pub(super) fn fenced(id: &str, name: &NodeName, life: Option<u64>, by: &str) -> 
     commands
 }
 
-/// What an unfenced node is known by, until it leaves: when that was, and by which devices. // rules/cluster §12.1
+/// Returns the commands that record when a node was unfenced and by which devices. The attributes
+/// last until the node leaves. // rules/cluster §12.1
 pub(super) fn unfenced(action: &Action, remote: bool, now_s: i64) -> Vec<Command> {
     let Some(node) = &action.node else {
         return Vec::new();
@@ -318,8 +328,9 @@ pub(super) fn unfenced(action: &Action, remote: bool, now_s: i64) -> Vec<Command
         .collect()
 }
 
-/// The same as [`fenced`] for a remote node. It has no membership that could end, but the policy looks for this mark. What a host of its
-/// connection still has to write is from before, and must not come after. // rules/input §18.1; ARCHITECTURE.md, promise 4
+/// Like [`fenced`], for a remote node. It has no membership to end, but the policy engine checks
+/// this marker. Writes still pending on its connection host predate the fencing and must not be
+/// applied after it. // rules/input §18.1; ARCHITECTURE.md, promise 4
 pub(super) fn remote_fenced(name: &NodeName, by: &str, now_s: i64) -> Vec<Command> {
     let state = remote_down(name)
         .with("node_fenced", now_s.to_string())
@@ -329,8 +340,9 @@ pub(super) fn remote_fenced(name: &NodeName, by: &str, now_s: i64) -> Vec<Comman
     commands
 }
 
-/// A guest ends with the host that it is in: the graph has that for its fencing, which nobody has to carry out. What it ran
-/// must not seem to run as long as the host stays stopped.
+/// Returns the commands that mark a guest node as down. Stopping its container counts as fencing in
+/// the graph, with no action to execute. Its resources must not appear active while the container
+/// stays stopped.
 pub(super) fn guest_gone(name: &NodeName) -> Vec<Command> {
     forgotten(name, remote_down(name))
 }
@@ -353,13 +365,13 @@ fn forgotten(name: &NodeName, state: Element) -> Vec<Command> {
     commands
 }
 
-/// Whether a remote or guest node of this name has ever been connected.
+/// Whether a remote or guest node with this name has ever been connected.
 pub(super) fn is_remote(cib: &Cib, name: &NodeName) -> bool {
     state_by_id(cib, name.as_str()).is_some_and(|state| state.get("remote_node") == Some("true"))
 }
 
-/// Removes what a node reported of itself. Both parts carry the node's id, so that the section
-/// `status` is target enough, which spares the cluster a look at the whole document.
+/// Removes a node's resource history and transient attributes. Both elements carry the node's id,
+/// so targeting the `status` section is enough and avoids searching the whole document.
 fn forget(id: &str) -> impl Iterator<Item = Command> {
     ["lrm", "transient_attributes"]
         .into_iter()
@@ -370,7 +382,7 @@ fn forget_part(id: &str, part: &str) -> Command {
     Command::delete("status", Element::new(part).with("id", id))
 }
 
-/// The entry of a node.
+/// Returns a node's `node_state` element.
 pub(crate) fn state_of(cib: &Cib, id: NodeId) -> Option<&Element> {
     state_by_id(cib, &id.to_string())
 }

@@ -1,5 +1,6 @@
-//! One transition at a time: plan, walk, and plan again when something changed. Whatever happens ends
-//! in [`Machine::drive`], which looks at everything afresh and says what can be done now.
+//! The coordinator state machine. It runs one transition at a time: plan, execute, and replan after
+//! a change. Every event ends in [`Machine::drive`], which re-evaluates the whole state and emits
+//! the effects that are due.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,23 +35,23 @@ use gate::Gate;
 use repeat::{Asked, Repeats};
 pub(crate) use startup::BOOT;
 
-/// After a panic of the policy, the time for another node to take over before this one plans again.
+/// Delay before replanning after a policy engine panic, so that another node can take over.
 const PLAN_RETRY_MS: u64 = 5_000;
 
-/// What the machine is told once.
+/// Static settings of the state machine.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// This node.
     pub me: NodeId,
-    /// 128 random bits: names this coordinator's transitions.
+    /// 128 random bits from which this coordinator's transition UUIDs are derived.
     pub seed: u128,
-    /// Actions at once on one node; the field's default is twice its cores.
+    /// Maximum number of concurrent actions per node. Pacemaker's default is twice the core count.
     pub actions_per_node: usize,
-    /// How long a node that was never heard may be late after a cold start, in milliseconds.
+    /// Grace period after a cold start for nodes that have not been seen yet, in milliseconds.
     pub startup_grace_ms: u64,
 }
 
-/// The coordinator of one node; idle without authority.
+/// The coordinator of one node. It is idle while it has no authority.
 #[derive(Debug)]
 pub struct Machine {
     settings: Settings,
@@ -61,16 +62,16 @@ pub struct Machine {
     cib: Cib,
     members: BTreeMap<NodeId, NodeName>,
     peers: BTreeMap<NodeId, Peer>,
-    /// The newest life in which each node was heard, known here before it is recorded.
+    /// The latest incarnation seen of each node, which may not be in the CIB yet.
     lives: BTreeMap<NodeId, u64>,
-    /// The life of each node that fencing has ended, known here before it is recorded.
+    /// The fenced incarnation of each node, which may not be in the CIB yet.
     ended: BTreeMap<NodeId, u64>,
-    /// What nodes said that they do without a lease.
+    /// The lease-expiry policy that each node reported.
     pledges: BTreeMap<NodeId, Pledge>,
     state: State,
-    /// Why the policy must be asked, if it must.
+    /// The reason for a pending policy engine run, if any.
     want_plan: Option<Asked>,
-    /// Why it was asked last.
+    /// The reason for the last policy engine run.
     asked_because: Asked,
     repeats: Repeats,
     next_plan: u64,
@@ -78,17 +79,18 @@ pub struct Machine {
     next_write: u64,
     writes: BTreeMap<WriteId, Purpose>,
     recheck_at: Option<Mono>,
-    /// Until then more news is waited for, where `transition-delay` asks for that.
+    /// End of the `transition-delay` period during which further changes are batched.
     gathers_until: Option<Mono>,
-    /// Failed attempts at fencing a node since it last worked. // rules/cluster §12.1
+    /// Failed fencing attempts per node since the last success. // rules/cluster §12.1
     fencing_failures: BTreeMap<NodeName, u32>,
-    /// Where something that somebody else ordered is under way: node, resource.
+    /// Pending operations that another coordinator ordered, as (node, resource).
     foreign: BTreeSet<(String, String)>,
-    /// Our own orders, by node and resource, that were given up when the node fell silent.
+    /// This coordinator's commands, by node and resource, that were abandoned when the node became
+    /// unresponsive.
     given_up: BTreeMap<(String, String), (OpKey, TransitionKey)>,
-    /// All members keep the ownership record.
+    /// Whether all members maintain the ownership record.
     checks_ownership: bool,
-    /// The last transition ended with actions that the ownership record blocks.
+    /// Whether the last transition ended with actions that the ownership record blocks.
     is_blocked: bool,
     /// Owners, by node and resource, that were probed again because they blocked an action.
     probed_again: BTreeSet<(String, String)>,
@@ -119,43 +121,44 @@ struct Transition {
     began: Mono,
     walk: Walk,
     abort: Option<Abort>,
-    /// This node leaves when everything else is done.
+    /// This node's own shutdown, deferred until all other actions are done.
     leave_last: Option<TransitionKey>,
-    /// Nodes that actions of this graph, already begun, take down.
+    /// Nodes that are taken down by actions of this graph that have already started.
     downed: Vec<String>,
-    /// What each fencing that has begun is to end.
+    /// The incarnation that each started fencing action targets.
     shots: BTreeMap<ActionId, Shot>,
 }
 
-/// Which life a fencing is to end. Whatever was heard before it was ordered is over when it has been carried out, so a node
-/// that was heard in a new life, and fell silent before that was recorded, is fenced once.
+/// The incarnation that a fencing action targets. Fencing ends every incarnation seen before it was
+/// requested, so a node that restarted and became unresponsive before its new incarnation was
+/// recorded is fenced only once.
 #[derive(Debug, Clone, Copy, Default)]
 struct Shot {
-    /// The newest one that was heard of.
+    /// The latest incarnation seen.
     life: Option<u64>,
-    /// The one that the node's entry had.
+    /// The incarnation recorded in the `node_state`.
     entry: Option<u64>,
 }
 
-/// Why a write was made.
+/// The purpose of a CIB write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Purpose {
-    /// A node's entry follows presence.
+    /// Updates a `node_state` to match the failure detector.
     Membership(NodeId),
-    /// Ownership entries of a node have expired.
+    /// Removes a node's expired ownership entries.
     Release(NodeId),
-    /// An action of the graph is done once this is written.
+    /// Completes an action of the graph once committed.
     Confirms(ActionId, i64),
-    /// The option that says whether there are watchdogs.
+    /// Updates the `have-watchdog` option.
     Watchdog,
-    /// Who coordinates, and that there is quorum.
+    /// Records the DC and that the cluster has quorum.
     Quorum,
-    /// Nothing waits for it but the next plan.
+    /// Only the next plan waits for this write.
     Other,
 }
 
 impl Machine {
-    /// A coordinator without authority.
+    /// Creates a coordinator without authority.
     pub fn new(settings: Settings) -> Self {
         Self {
             settings,
@@ -195,7 +198,8 @@ impl Machine {
         }
     }
 
-    /// Takes one event; says in `effects` what follows. `now_s` is the wall clock, for the CIB only.
+    /// Handles one event and appends the resulting effects to `effects`. `now_s` is wall-clock
+    /// time, used only in the CIB.
     pub fn step(&mut self, now: Mono, now_s: i64, event: Event, effects: &mut Vec<Effect>) {
         self.started.get_or_insert(now);
         self.now_s = now_s;
@@ -245,7 +249,7 @@ impl Machine {
         self.assert_invariants(&effects[earlier_effects..]);
     }
 
-    /// When [`Event::Tick`] is due at the latest.
+    /// Returns the deadline for the next [`Event::Tick`].
     pub fn wake_at(&self, now: Mono) -> Option<Mono> {
         if self.authority == Authority::None {
             return None;
@@ -264,7 +268,7 @@ impl Machine {
             .min()
     }
 
-    /// What status shows.
+    /// Returns the coordinator's status.
     pub fn picture(&self) -> Picture {
         let in_flight = match &self.state {
             State::Walking(t) => t.walk.in_flight().map(Action::told).collect(),
@@ -293,7 +297,7 @@ impl Machine {
         if authority == self.authority {
             return;
         }
-        // Nothing of an earlier authority is carried over: a new one starts from the CIB alone.
+        // Nothing carries over from the previous authority: the new one starts from the CIB alone.
         self.authority = authority;
         self.reigns += 1;
         self.uuid = uuid_of(self.settings.seed, self.reigns);
@@ -306,7 +310,8 @@ impl Machine {
         self.repeats.end();
         self.given_up.clear();
         self.find_foreign();
-        // Presence tells anew what it knows under this one. A lease that ran out long ago proves nothing of today's.
+        // The failure detector reports all peers again under the new authority. A lease that
+        // expired long ago proves nothing about the current one.
         self.peers.clear();
         self.lives.clear();
         self.ended.clear();
@@ -333,12 +338,13 @@ impl Machine {
         }
     }
 
-    /// Asks for a plan; of several reasons the one that says most is remembered.
+    /// Requests a plan. Of several reasons, the most significant is kept.
     fn want(&mut self, why: Asked) {
         self.want_plan = self.want_plan.max(Some(why));
     }
 
-    /// The transition in hand, if any, is not finished; then the policy is asked, or not.
+    /// Aborts the current transition, if any. The abort's completion decides whether the policy
+    /// engine runs again.
     fn abort(&mut self, abort: Abort, detail: &str, effects: &mut Vec<Effect>) {
         let restart = abort.completion == Completion::Restart;
         match &mut self.state {
@@ -362,7 +368,7 @@ impl Machine {
         }
     }
 
-    /// Does whatever can be done now.
+    /// Performs all work that is currently possible.
     fn drive(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if self.authority == Authority::None {
             return;
@@ -395,7 +401,7 @@ impl Machine {
         }
     }
 
-    /// The policy is not asked while what it should know is being written. // rules/cluster §9.1
+    /// The policy engine does not run while writes to its input are pending. // rules/cluster §9.1
     fn may_plan(&self, now: Mono) -> bool {
         match self.authority {
             Authority::None => false,
@@ -404,7 +410,8 @@ impl Machine {
         }
     }
 
-    /// Whether enough time has passed since the first news for more to arrive. A node that is alone has none to lose.
+    /// Whether `transition-delay` has elapsed since the first change. A node without quorum does
+    /// not wait.
     fn has_gathered(&mut self, now: Mono) -> bool {
         let delays = matches!(self.authority, Authority::Leader(_));
         let news = delays && self.want_plan == Some(Asked::News);
@@ -419,7 +426,8 @@ impl Machine {
         over
     }
 
-    /// The same input may well panic everywhere. The input may also have changed by the next attempt.
+    /// Handles a policy engine panic. The same input may panic on every node, but it may also have
+    /// changed by the next attempt.
     fn on_plan_failed(&mut self, now: Mono, plan: u64, why: String, effects: &mut Vec<Effect>) {
         if !matches!(self.state, State::Planning(p) if p == plan) {
             return;
@@ -438,13 +446,13 @@ impl Machine {
 
     fn on_planned(&mut self, now: Mono, plan: u64, graph: Graph, effects: &mut Vec<Effect>) {
         if !matches!(self.state, State::Planning(p) if p == plan) {
-            return; // Asked under an authority that is gone.
+            return; // Requested under a previous authority.
         }
         self.state = State::Idle;
         (self.plan_failure, self.hand_over_after) = (None, None);
         self.is_blocked = false;
         if self.want_plan.is_some() {
-            return; // Something changed while it thought: `drive` asks again.
+            return; // The input changed during planning: `drive` replans.
         }
         self.set_recheck(now, &graph);
         if graph.is_empty() {
@@ -482,7 +490,7 @@ impl Machine {
         }));
     }
 
-    /// Begins what may begin, and ends the transition when nothing is left in flight.
+    /// Starts all ready actions and ends the transition when none is in flight.
     fn walk(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let (held, gated) = (self.held(), self.gated_cib());
         let State::Walking(t) = &mut self.state else {
@@ -564,14 +572,15 @@ impl Machine {
                 if let Some(key) = t.leave_last {
                     effects.push(Effect::Tell(self.settings.me, key, Deed::Shutdown));
                 } else if completion == Completion::Done && t.walk.did_something() {
-                    // The last plan is empty: what was reached is what was wanted.
+                    // Replan until the graph is empty, which confirms that the desired state was
+                    // reached.
                     self.want(Asked::Complete);
                 }
             }
         }
     }
 
-    /// The id of an action in flight, when the key is one of the transition in hand.
+    /// Returns the action id if the key belongs to the current transition.
     fn ours(&self, key: &TransitionKey) -> Option<ActionId> {
         let State::Walking(t) = &self.state else {
             return None;
@@ -611,7 +620,7 @@ impl Machine {
     }
 }
 
-/// A UUID that no other coordinator uses, and this one only for one reign.
+/// Returns a UUID that is unique to this coordinator and this period of authority.
 fn uuid_of(seed: u128, reign: u32) -> String {
     let bits = (seed & !0xffff_ffff) | u128::from(reign);
     uuid::Builder::from_random_bytes(bits.to_be_bytes())
@@ -619,7 +628,7 @@ fn uuid_of(seed: u128, reign: u32) -> String {
         .to_string()
 }
 
-/// "3 actions: web_stop_0 on h1, ..." for the log.
+/// Summarizes a graph for the log: "3 actions: web_stop_0 on h1, ...".
 fn describe(graph: &Graph) -> String {
     const SHOWN: usize = 6;
     let real: Vec<&Action> = graph

@@ -1,11 +1,11 @@
-//! Quorum lost: what this node knows becomes a document of its own, in which nobody else is there.
-//! The policy then decides by `no-quorum-policy` what happens to what runs here. // ARCHITECTURE.md, promise 5
+//! Quorum loss: the node derives a local CIB in which all other nodes are offline. The policy
+//! engine then applies `no-quorum-policy` to the local resources. // ARCHITECTURE.md, promise 5
 
 use crate::cib::Cib;
 use crate::terms::NodeId;
 use crate::xml::Element;
 
-/// The last CIB as a node sees it that is cut off: no quorum, itself in charge, all others gone.
+/// Returns the CIB as a partitioned node sees it: no quorum, itself as DC, all other nodes offline.
 pub fn alone(cib: &Cib, me: NodeId) -> Cib {
     let mut root = cib.root().clone();
     root.set("have-quorum", "0");
@@ -24,7 +24,8 @@ pub fn alone(cib: &Cib, me: NodeId) -> Cib {
     Cib::new(root)
 }
 
-/// The same for a node that leaves without the cluster's help: everything stops.
+/// Returns the CIB with `stop-all-resources` set, for a node that shuts down without the cluster's
+/// help.
 pub fn stopping(cib: &Cib) -> Cib {
     let option = Element::new("nvpair")
         .with("id", "leaving-stop-all-resources")
@@ -40,7 +41,7 @@ pub fn stopping(cib: &Cib) -> Cib {
     .cib
 }
 
-/// What a majority would see if this node were lost without a word.
+/// Returns the CIB that the majority would see if this node were lost unexpectedly.
 pub fn without(cib: &Cib, lost: NodeId) -> Cib {
     let mut root = cib.root().clone();
     root.set("have-quorum", "1");
@@ -54,8 +55,8 @@ pub fn without(cib: &Cib, lost: NodeId) -> Cib {
     Cib::new(root)
 }
 
-/// Marks this node as there. Others may have written that it is lost before they could not be heard any more; the policy
-/// would do nothing on it then, and what it runs has to be stopped.
+/// Marks this node as online. The majority may have recorded it as lost before contact ended. The
+/// policy engine would then schedule nothing on it, but its resources must be stopped.
 fn there(state: &mut Element) {
     for name in ["in_ccm", "crmd"] {
         if matches!(state.get(name), None | Some("0" | "false" | "offline")) {
@@ -67,7 +68,7 @@ fn there(state: &mut Element) {
     }
 }
 
-/// Marks a node as not there.
+/// Marks a node as offline.
 pub(super) fn gone(state: &mut Element) {
     for (name, value) in [("in_ccm", "0"), ("crmd", "0"), ("join", "down")] {
         state.set(name, value);
@@ -81,7 +82,7 @@ mod tests {
     use crate::xml::Limits;
 
     #[test]
-    fn a_node_that_was_declared_lost_is_there_for_itself() {
+    fn node_declared_lost_is_online_in_its_local_cib() {
         let text = r#"<cib><configuration/><status>
             <node_state id="1" uname="h1" in_ccm="1700000000" crmd="1700000000" join="member" expected="member"/>
             <node_state id="2" uname="h2" in_ccm="0" crmd="0" join="down" expected="member"/></status></cib>"#;

@@ -1,7 +1,13 @@
-//! The coordinator walks transition graphs on the Raft leader, and on a node cut off for that node alone.
-//! Enters: authority (a Raft term, or none), what presence knows of peers, every change of the CIB, plans.
-//! Leaves: `Effect`: plan this CIB, let this node do that, fence this one, write that.
-//! May touch: nothing in the machine; `shell` runs the policy off the loop and keeps time.
+//! The coordinator (DC) executes transition graphs. It runs on the Raft leader, and on a
+//! partitioned node for that node's own resources.
+//!
+//! Inputs: the authority (a Raft term, or none), peer states from the failure detector, every CIB
+//! change, plans.
+//!
+//! Outputs: `Effect`s: plan a CIB, send a command to a node, fence a node, write to the CIB.
+//!
+//! Side effects: none in the state machine; `shell` runs the policy engine on a separate thread and
+//! drives the timers.
 
 mod abort;
 mod driver;

@@ -1,31 +1,31 @@
-//! What a change of the CIB means: two documents that share most of their tree are compared, so that
-//! only what really changed is looked at, whoever changed it and however.
+//! Classifies CIB changes. The two documents share most of their tree, so only the changed parts
+//! are inspected, whatever command changed them.
 
 use crate::cib::Cib;
 use crate::cib::status::attribute::FEATURE_SET;
 use crate::terms::{ExecStatus, OcfExit, OpKey, TransitionKey};
 use crate::xml::Element;
 
-/// One thing that is different now.
+/// One difference between two CIBs.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Seen {
-    /// Something below `/cib/configuration`.
+    /// A change below `/cib/configuration`.
     Configuration,
-    /// Something below `/cib/status/tickets`.
+    /// A change below `/cib/status/tickets`.
     Tickets,
     /// Transient attributes of a node were set or changed.
     Transient { node: String },
-    /// Transient attributes of a node went away.
+    /// Transient attributes of a node were removed.
     TransientGone { node: String },
-    /// The history of a whole node, or of one resource there, went away.
+    /// The history of a node, or of one resource on it, was removed.
     HistoryGone { node: String },
-    /// One entry of the history went away.
+    /// One history entry was removed.
     OpGone { node: String, entry: Entry },
-    /// A result, or that an execution began.
+    /// An operation completed or became pending.
     Op { node: String, entry: Entry },
 }
 
-/// What a history entry says. // rules/cluster §13
+/// A parsed history entry. // rules/cluster §13
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Entry {
     pub(super) op: OpKey,
@@ -37,7 +37,8 @@ pub(super) struct Entry {
     pub(super) exec_ms: Option<u64>,
 }
 
-/// A history entry, if it is of something that has begun and not ended. Of the others no more is read: there may be a million.
+/// Parses a history entry if it is pending. Other entries are not parsed, because there may be a
+/// million.
 pub(super) fn read_pending(rsc: &str, op: &Element) -> Option<Entry> {
     (status_of(op) == Some(ExecStatus::Pending)).then(|| Entry::read(rsc, op))?
 }
@@ -66,12 +67,13 @@ impl Entry {
         })
     }
 
-    /// An execution that has begun and not ended.
+    /// Whether the operation is pending.
     pub(super) fn is_pending(&self) -> bool {
         self.status == Some(ExecStatus::Pending)
     }
 
-    /// The result is not the wanted one. Degraded counts as running. // rules/cluster §10.2
+    /// Whether the result differs from the expected one. Degraded counts as running.
+    /// // rules/cluster §10.2
     pub(super) fn failed(&self) -> bool {
         let bad_status = !matches!(
             self.status,
@@ -97,8 +99,8 @@ fn compare_transient(
     if same {
         return;
     }
-    // A node says how new it is right after it joined. That would abort the transition that its coming began, and
-    // changes nothing unless a rule asks for it.
+    // A node writes its feature set right after joining. That would abort the transition triggered
+    // by the join, and it has no effect unless a rule refers to it.
     let asks = |e: &Element| e.get("attribute") == Some(FEATURE_SET);
     if !configuration.is_some_and(|c| c.descendants().any(asks)) {
         (old, new) = (old.and_then(deciding), new.and_then(deciding));
@@ -112,7 +114,7 @@ fn compare_transient(
     }
 }
 
-/// Attributes by which something may be decided, if there are any.
+/// Returns the attributes without the feature set, or `None` if it was the only one.
 fn deciding(mut attributes: Element) -> Option<Element> {
     let is_version = |e: &Element| e.get("name") == Some(FEATURE_SET);
     if !attributes.descendants().any(is_version) {
@@ -206,7 +208,8 @@ fn compare_resource(
         }
         if let Some(entry) = Entry::read(rsc, op) {
             let same = |s: &Seen| matches!(s, Seen::Op { entry: e, .. } if *e == entry);
-            // A failure stands in two entries, RSC_last_0 and RSC_last_failure_0: one event.
+            // A failure is recorded in two entries, RSC_last_0 and RSC_last_failure_0, but is one
+            // event.
             if !seen.iter().any(same) {
                 seen.push(Seen::Op {
                     node: node.to_owned(),
@@ -227,13 +230,14 @@ fn compare_resource(
     }
 }
 
-/// What is recorded of resources on a node.
+/// Returns a node's `lrm_resources` element.
 pub(super) fn resources_of(state: &Element) -> Option<&Element> {
     state.child("lrm")?.child("lrm_resources")
 }
 
-/// Children of the older element. A change leaves the order of most of them as it was, so each is looked for first where
-/// the last one was found: a thousand resources of which one has a new result cost a thousand steps, not a million.
+/// Lookup in the children of the older element. A change mostly preserves their order, so each
+/// search starts after the previous match. One new result among a thousand resources then costs a
+/// thousand steps, not a million.
 struct Older<'a> {
     children: Vec<&'a Element>,
     found: Vec<bool>,
@@ -254,7 +258,7 @@ impl<'a> Older<'a> {
         }
     }
 
-    /// The older version of this one.
+    /// Returns the older version of an element.
     fn find(&mut self, newer: &Element) -> Option<&'a Element> {
         let id = newer.id();
         let is = |e: &Element| e.ptr_eq(newer) || e.id() == id;
@@ -266,7 +270,7 @@ impl<'a> Older<'a> {
         Some(self.children[at])
     }
 
-    /// Those that have no newer version.
+    /// Returns the children that have no newer version.
     fn gone(&self) -> impl Iterator<Item = &'a Element> {
         let all = self.children.iter().zip(&self.found);
         all.filter(|(_, found)| !**found).map(|(e, _)| *e)
@@ -281,7 +285,7 @@ mod tests {
     use crate::cib::{Op, Target, apply};
 
     #[test]
-    fn how_new_a_node_is_aborts_nothing_unless_a_rule_asks() {
+    fn feature_set_change_is_ignored_unless_a_rule_uses_it() {
         let place = Place::new("1", "n1");
         let joined = apply(&Cib::empty(), &Membership::joined(5).command(&place, 5)).cib;
         let set = |cib: &Cib, name: &str| {
@@ -312,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn children_are_found_in_whatever_order_they_come() {
+    fn children_are_matched_in_any_order() {
         let list = |ids: &[&str]| {
             let child = |id: &&str| Element::new("lrm_resource").with("id", id);
             Element::new("lrm_resources").with_children(ids.iter().map(child))

@@ -49,7 +49,7 @@ pub struct Undertaking {
     pub on_loss: OnLoss,
     /// The action is complete this long after the end of the lease.
     pub budget_ms: u64,
-    /// For an address that can move by itself: its lease ends this long after the last renewal.
+    /// For an address that can move independently: its lease ends this long after the last renewal.
     pub short_lease_ms: Option<u64>,
 }
 
@@ -64,7 +64,7 @@ impl Undertaking {
         }
     }
 
-    /// Adds it to an `<owner>` element.
+    /// Adds the undertaking to an `<owner>` element.
     pub(crate) fn written_to(self, owner: Element) -> Element {
         let short = self.short_lease_ms.map(|ms| ms.to_string());
         owner
@@ -106,7 +106,7 @@ impl<'a> Owner<'a> {
         self.text("role") == PROMOTED
     }
 
-    /// Whether an operation that brings the resource up is under way.
+    /// Whether an operation that activates the resource is pending.
     pub(crate) fn is_pending(self) -> bool {
         !self.text("pending").is_empty()
     }
@@ -135,12 +135,12 @@ impl<'a> Owner<'a> {
         self.undertaking().is_none() && self.is_pending()
     }
 
-    /// Whether that target's guard stops feeding its watchdog when the lease ends.
+    /// Whether the migration target's guard stops its watchdog keepalives when the lease ends.
     pub(crate) fn resets_on_loss(self) -> bool {
         self.is_incoming() && self.text("reset-for") == self.text("pending")
     }
 
-    /// The write by which the target says so.
+    /// Returns the write by which the migration target promises to reset when its lease ends.
     pub(crate) fn promise_reset(self) -> Command {
         update(key(self.node_id(), self.resource()).with("reset-for", self.text("pending")))
     }
@@ -242,8 +242,8 @@ pub(super) fn release_all(node_id: &str) -> Command {
     Command::new(Op::DeleteAll, Target::XPath(xpath), None)
 }
 
-/// What a watchdog proves: the node has carried out its undertakings, or was reset. It goes on
-/// feeding the watchdog while only kept resources run.
+/// Returns the releases that a watchdog proves: the node has carried out its undertakings, or was
+/// reset. The node keeps sending watchdog keepalives while only kept resources run.
 pub(super) fn fulfilled_by_watchdog(cib: &Cib, node_id: &str) -> Vec<Command> {
     let is_bound = |owner: &Owner<'_>| {
         let on_loss = owner.undertaking().map(|it| it.on_loss);

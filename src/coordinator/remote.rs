@@ -1,8 +1,9 @@
-//! What may still run on a remote node that cannot be reached. Pure.
+//! Detects resources that may still run on an unreachable remote node. Pure.
 //!
-//! A member that is lost stops what it runs when its lease ends. A remote node has no lease: it goes on, and only fencing (or a
-//! person's word) proves that it does not. Where fencing is off the policy does not look at the history of a node without a
-//! connection, and would start elsewhere what is there. Whoever walks its graph looks. // ARCHITECTURE.md, promise 2
+//! A lost member stops its resources when its lease expires. A remote node has no lease and keeps
+//! running them; only fencing or a manual confirmation proves that they have stopped. With fencing
+//! disabled, the policy engine ignores the history of a disconnected node and would start its
+//! resources elsewhere, so the coordinator checks that history. // ARCHITECTURE.md, promise 2
 
 use crate::cib::Cib;
 use crate::cib::status::history::{self, Entry};
@@ -10,12 +11,13 @@ use crate::graph::{Action, Task};
 use crate::terms::{NodeName, Verb};
 use crate::xml::Element;
 
-/// The remote node on which a resource may be active although it is about to be started elsewhere. By the time of a start
-/// whatever had to be stopped first has been stopped, and history says so.
+/// Returns a remote node on which the resource may be active although this action starts it
+/// elsewhere. By the time a start is dispatched, all stops ordered before it have completed and are
+/// in the history.
 pub(super) fn may_run_on(cib: &Cib, action: &Action) -> Option<NodeName> {
     let (rsc, node) = (action.rsc.as_ref()?, action.node.as_ref()?);
     let starts = matches!(action.task, Task::Resource(Verb::Start | Verb::Promote));
-    // A clone may run in several places; which instance is where, its history does not say.
+    // A clone may run on several nodes, and its history does not identify the instance on each.
     if !starts || action.meta("clone").is_some() {
         return None;
     }
@@ -29,7 +31,8 @@ pub(super) fn may_run_on(cib: &Cib, action: &Action) -> Option<NodeName> {
         .map(NodeName::from)
 }
 
-/// Remote nodes with a connection of their own. What runs in a guest ends with the guest, which is a resource.
+/// Returns the remote nodes that have their own connection resource. Guests are excluded: their
+/// resources stop with the guest, which is itself a resource.
 pub(crate) fn remotes(cib: &Cib) -> impl Iterator<Item = &str> {
     let all = cib.section("resources").into_iter();
     let connection = |e: &&Element| {
@@ -47,7 +50,8 @@ pub(crate) fn remotes(cib: &Cib) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Whether the last word on a resource there, or what has begun since, leaves it active. // rules/cluster §13.6
+/// Whether the latest result, or an operation pending since, leaves the resource active.
+/// // rules/cluster §13.6
 fn is_active(entries: &[Entry]) -> bool {
     let begins = |entry: &Entry| {
         let begins = matches!(
@@ -111,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_unreachable_remote_node_may_run_is_not_started_elsewhere() {
+    fn resource_on_unreachable_remote_node_is_not_started_elsewhere() {
         let on = |op: &str, node: &str| may_run_on(&cib(op), &start_on(node));
         let started = entry("start", 5, 0, 0);
         assert_eq!(on(&started, "1"), Some(NodeName::from("r")));

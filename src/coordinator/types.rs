@@ -1,4 +1,4 @@
-//! The words of the coordinator.
+//! Types of the coordinator: events, effects and status.
 
 use std::sync::Arc;
 
@@ -7,36 +7,37 @@ use crate::clock::Mono;
 use crate::graph::{Action, Graph};
 use crate::terms::{FenceAction, NodeId, NodeName, OpKey, Pledge, Term, TransitionKey};
 
-/// By whose right this coordinator gives orders.
+/// The authority under which this coordinator issues commands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Authority {
-    /// None: another node coordinates, or nobody does.
+    /// No authority: another node is the coordinator, or there is none.
     None,
-    /// This node leads Raft in this term.
+    /// This node is the Raft leader in this term.
     Leader(Term),
-    /// This node's lease ran out: it follows `no-quorum-policy` by itself, and orders only itself.
+    /// This node's lease has expired: it applies `no-quorum-policy` locally and sends commands only
+    /// to itself.
     Alone(Term),
 }
 
-/// What presence says of another node.
+/// A node's state according to the failure detector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Peer {
-    /// It is there.
+    /// The node is responding.
     Alive {
-        /// Which life of its daemon this is.
+        /// The incarnation of its daemon.
         incarnation: u64,
     },
-    /// It has missed a few heartbeats. Nothing irreversible follows.
+    /// The node has missed a few heartbeats. Nothing irreversible follows.
     Suspect {
-        /// False when it was never there since this daemon started.
+        /// False if the node has not been seen since this daemon started.
         heard: bool,
     },
-    /// It has been silent for the loss timeout, and may still run what it ran.
+    /// The node has been unresponsive for the loss timeout and may still be running resources.
     Silent {
-        /// False when it was never there since this daemon started.
+        /// False if the node has not been seen since this daemon started.
         heard: bool,
     },
-    /// Its lease and its stop deadline have passed.
+    /// The node's lease and stop deadline have passed.
     Expired,
 }
 
@@ -58,20 +59,20 @@ pub struct Lapse {
     pub expired_ms: Option<u64>,
 }
 
-/// Number of a write that the coordinator asked for.
+/// Identifies a write requested by the coordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WriteId(pub u64);
 
-/// What happened.
+/// An input to the coordinator.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// The right to give orders was won or lost. The CIB is the newest one under that right.
+    /// The authority was gained or lost. The CIB is the latest one under that authority.
     Authority(Authority, Cib),
-    /// Which nodes the cluster has, by id and name; those that only vote are left out.
+    /// The cluster members, by id and name, excluding vote-only nodes.
     Members(Vec<(NodeId, NodeName)>),
-    /// A peer is seen differently.
+    /// A peer's state changed.
     Peer(NodeId, Peer),
-    /// What a node does when its lease runs out.
+    /// A node reported its lease-expiry policy.
     Pledged(NodeId, Pledge),
     /// All members keep the ownership record, so starts are checked against it from now on.
     OwnershipKept,
@@ -79,7 +80,7 @@ pub enum Event {
     Started(NodeId, Startup),
     /// A node has gone without a lease.
     Lapsed(NodeId, Lapse),
-    /// The policy panicked.
+    /// The policy engine panicked.
     PlanFailed {
         /// The request.
         plan: u64,
@@ -88,52 +89,54 @@ pub enum Event {
     },
     /// A write was applied.
     CibChanged {
-        /// The CIB before it.
+        /// The CIB before the write.
         before: Cib,
-        /// The CIB after it.
+        /// The CIB after the write.
         after: Cib,
     },
-    /// The policy answered.
+    /// The policy engine returned a graph.
     Planned {
-        /// The question.
+        /// The request number.
         plan: u64,
-        /// The answer.
+        /// The transition graph.
         graph: Box<Graph>,
     },
-    /// A write of ours ended.
+    /// A write requested by this coordinator finished.
     Written {
-        /// Which.
+        /// The write's id.
         id: WriteId,
-        /// What went wrong, if anything.
+        /// The error, if the write failed.
         result: Result<(), String>,
     },
-    /// Fencing that we asked for ended.
+    /// Fencing requested by this coordinator finished.
     Fenced {
-        /// Which action of the graph.
+        /// The graph action.
         key: TransitionKey,
-        /// How it ended.
+        /// The fencing delegate, or the failure.
         result: Result<String, Lost>,
     },
-    /// A node was fenced, or a person vouches for its death, without this coordinator asking.
+    /// A node was fenced, or an operator confirmed that it is down, without a request from this
+    /// coordinator.
     FencedOutside {
         /// The node.
         target: NodeName,
-        /// Who did it, or says so.
+        /// The delegate that fenced the node or confirmed its loss.
         by: String,
     },
-    /// A deed which leaves no trace in the status section was done: a shutdown request was
-    /// delivered, a resource forgotten.
+    /// An action that leaves no entry in the status section completed: a shutdown request was
+    /// delivered, or a resource's history was deleted.
     Done(TransitionKey),
-    /// A node refused an order, or took it and will not carry it out: nothing will be written of it.
+    /// A node rejected a command, or accepted it and will not execute it. No result will be
+    /// written.
     NotDone {
-        /// Which action of the graph.
+        /// The graph action.
         key: TransitionKey,
-        /// Who says so, and why.
+        /// The reporting node and its reason.
         why: String,
     },
-    /// Changes of the CIB went by unseen, perhaps results that were overwritten since.
+    /// CIB changes were missed, possibly including results that have since been overwritten.
     Missed,
-    /// Nothing but time.
+    /// A timer expired.
     Tick,
 }
 
@@ -146,94 +149,97 @@ pub enum Lost {
     Failed(String),
 }
 
-/// One action for one node.
+/// A command to run one action on one node.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Order {
-    /// The term under which it is given.
+    /// The term in which the command was issued.
     pub term: Term,
-    /// Its name in the history.
+    /// The transition key recorded in the history.
     pub key: TransitionKey,
-    /// What to do, everything included.
+    /// The action, with all its parameters.
     pub action: Action,
     /// How long the executor may take, in milliseconds.
     pub timeout_ms: u64,
 }
 
-/// Something a node's daemon does for the cluster, not for a resource.
+/// A node-level request that does not run a resource agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Deed {
-    /// Leave: all that this node ran is stopped.
+    /// Shut down: all resources on the node have stopped.
     Shutdown,
-    /// Forget the history of a resource.
+    /// Delete a resource's history.
     Forget(String),
-    /// Account for an operation that is recorded as under way there: who ordered it may be gone, and the order with it.
+    /// Report the outcome of an operation that is recorded as pending. Its coordinator may be gone,
+    /// and the command may be lost.
     Account(OpKey),
 }
 
-/// What the shell must do.
+/// An output for the driver to perform.
 #[derive(Debug, Clone)]
 pub enum Effect {
-    /// Ask the policy.
+    /// Run the policy engine.
     Plan {
-        /// Number of the question.
+        /// The request number.
         plan: u64,
-        /// What is known.
+        /// The input CIB.
         cib: Cib,
         /// Number that the transition will have.
         transition: i64,
     },
-    /// A word about its authority was heard: what follows is decided under that one, and what came before was not.
+    /// Acknowledges an authority event. Later effects were decided under that authority, earlier
+    /// ones were not.
     Heard,
-    /// From here on an order to that node is for this life of it; for none, when it is not there. What was ordered before this
-    /// was decided for an earlier life.
+    /// Later commands to this node target this incarnation, or none if the node is down. Earlier
+    /// commands were decided for a previous incarnation.
     Life(NodeId, Option<u64>),
-    /// Let a node run an action. Repeated until the node took it or is lost.
+    /// Send an action to a node. Retried until the node accepts it or is lost.
     Order(NodeId, Arc<Order>),
-    /// Let a node do something that is not a resource action.
+    /// Send a node a request that is not a resource action.
     Tell(NodeId, TransitionKey, Deed),
-    /// The same for a remote node, through the node that holds the connection to it.
+    /// Send such a request to a remote node through its connection host.
     Through(NodeId, NodeName, TransitionKey, Deed),
-    /// Make sure that a node is dead (or alive again, for `on`).
+    /// Fence a node, or unfence it if the action is `on`.
     Fence {
-        /// Which action of the graph this is.
+        /// The graph action.
         key: TransitionKey,
-        /// Term of the order.
+        /// The term in which fencing was requested.
         term: Term,
         /// The node to fence.
         target: NodeName,
-        /// What is done to it.
+        /// The fencing action.
         action: FenceAction,
-        /// How long it may take, in milliseconds.
+        /// The timeout, in milliseconds.
         timeout_ms: u64,
         /// `priority-fencing-delay`, in milliseconds.
         delay_ms: u64,
     },
     /// The node responds again: cancel its fencing if the agent has not run yet.
     Withdraw(NodeName),
-    /// Let another node lead, if one can.
+    /// Transfer leadership to another node, if possible.
     HandOver,
-    /// This life of a node was ended by fencing: it gets no lease any more.
+    /// This incarnation of a node was fenced and must not get another lease.
     Condemn(NodeId, u64),
-    /// Change the CIB.
+    /// Write to the CIB.
     Write(WriteId, Command),
-    /// The transition in hand ended (`None`: nothing was left to do when it began).
+    /// The cluster has settled: the latest plan contains no actions.
     Settled {
         /// Number of the transition.
         transition: i64,
     },
-    /// A plan was walked to its end, or left; only counted.
+    /// A transition completed or ended early. Used only for metrics.
     Walked {
         /// How it ended: `complete`, `aborted` or `failed`.
         result: &'static str,
-        /// How long it took.
+        /// The duration, in milliseconds.
         took_ms: u64,
     },
-    /// Something that a person should read in the log and in the timeline.
+    /// A message for the log and the timeline.
     Say(String),
 }
 
 impl Effect {
-    /// Whether it acts on the cluster by the right of the authority under which it was decided.
+    /// Whether the effect acts on the cluster and so requires the authority under which it was
+    /// decided.
     pub fn needs_authority(&self) -> bool {
         match self {
             Self::Order(..)
@@ -254,18 +260,18 @@ impl Effect {
     }
 }
 
-/// What status shows of the coordinator.
+/// The coordinator's status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Picture {
-    /// True while a transition is walked or planned.
+    /// True while a transition is being planned or executed.
     pub busy: bool,
     /// Number of the last transition.
     pub transition: i64,
-    /// When it next looks at the cluster without being asked.
+    /// Time of the next scheduled recheck.
     pub recheck_at: Option<Mono>,
-    /// Orders that are being carried out, as `KEY on NODE`.
+    /// In-flight actions, as `KEY on NODE`.
     pub in_flight: Vec<String>,
-    /// What was done, and is wanted again as before, again and again.
+    /// Completed actions that keep being rescheduled without effect.
     pub in_vain: Vec<String>,
     /// Why the last attempt to plan failed, until one succeeds.
     pub plan_failure: Option<String>,

@@ -1,4 +1,4 @@
-//! One graph and how far it is done: which synapses are ready, in flight, done, or never will be.
+//! Execution state of one graph: which synapses are ready, in flight, done, or can never run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,10 +7,10 @@ use crate::graph::{Action, ActionId, ActionKind, Graph, Task};
 use crate::seeded::{Bug, seeded};
 use crate::terms::Verb;
 
-/// The priority which no synapse reaches: an abort of this priority begins nothing more.
+/// A priority above that of every synapse: an abort with this priority starts no further actions.
 pub(super) const ALL: i64 = 1_000_000;
 
-/// How a synapse ended, if it did. Whether an open one was begun, `Walk::in_flight` knows.
+/// Completion state of a synapse. `Walk::in_flight` tells whether an open one has started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Open,
@@ -23,23 +23,24 @@ enum State {
 pub(super) struct Walk {
     pub(super) graph: Graph,
     states: Vec<State>,
-    /// Synapses begun and not ended, with their deadlines: few, also of a graph with thousands of actions.
+    /// In-flight synapses and their deadlines. There are few, even in a graph with thousands of
+    /// actions.
     in_flight: BTreeMap<usize, Mono>,
     /// Inputs not yet done, per synapse.
     open_inputs: Vec<usize>,
     /// Synapses that wait for an action.
     then: BTreeMap<ActionId, Vec<usize>>,
     by_action: BTreeMap<ActionId, usize>,
-    /// What may begin, in the order in which it does, whatever the order of results.
+    /// Ready synapses in dispatch order, which is independent of the order of results.
     ready: BTreeSet<Turn>,
 }
 
-/// When a synapse begins among those that may. What takes something down goes before all else: what moves waits for it,
-/// and a node that is alone has to have stopped everything in time, also when it has a thousand probes to run.
+/// Dispatch order of ready synapses. Stops and demotions go first: moves wait for them, and a node
+/// without quorum must stop everything in time even if it has a thousand probes to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Turn {
     later: bool,
-    /// Its place in the graph.
+    /// The synapse's index in the graph.
     synapse: usize,
 }
 
@@ -53,12 +54,12 @@ impl Turn {
     }
 }
 
-/// How much may be in flight at once.
+/// Concurrency limits.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Limits {
-    /// Stops, demotions and notifications begin regardless of the other limits.
+    /// Whether stops, demotions and notifications are exempt from the other limits.
     pub(super) exempts_stops: bool,
-    /// Synapses in all; 0 = no limit. // rules/cluster §9.2
+    /// Total number of synapses; 0 = no limit. // rules/cluster §9.2
     pub(super) batch: usize,
     /// Resource actions per node.
     pub(super) per_node: usize,
@@ -76,7 +77,7 @@ impl Walk {
         }
         let mut ready = BTreeSet::new();
         for (i, synapse) in graph.synapses.iter().enumerate() {
-            // An input that is not in the graph is never done, and so is what waits for it.
+            // An input that is not in the graph never completes, so its dependents never run.
             let forgotten = usize::from(seeded(Bug::DropGraphEdge) && !synapse.inputs.is_empty());
             let open = synapse.inputs.len() - forgotten;
             for input in synapse.inputs.iter().skip(forgotten) {
@@ -99,8 +100,9 @@ impl Walk {
         }
     }
 
-    /// The next action that may begin, within the limits, not below `floor` in priority, and bringing up none of the `held`
-    /// resources, and not `blocked`. It counts as in flight from here until `deadline(action)`.
+    /// Returns the next ready action that is within the limits, has at least priority `floor`,
+    /// activates none of the `held` resources, and is not `blocked`. It is in flight from now until
+    /// `deadline(action)`.
     pub(super) fn begin_next(
         &mut self,
         limits: &Limits,
@@ -135,21 +137,22 @@ impl Walk {
         Some(action)
     }
 
-    /// Whether something could begin but for what is held.
+    /// Whether a ready action is waiting for a held resource.
     pub(super) fn waits_for(&self, held: &BTreeSet<String>) -> bool {
         self.ready_actions()
             .any(|action| brings_up_one_of(held, action))
     }
 
-    /// Actions whose inputs are done and that have not begun.
+    /// Returns the actions whose inputs are done and that have not started.
     pub(super) fn ready_actions(&self) -> impl Iterator<Item = &Action> {
         self.ready
             .iter()
             .map(|turn| &self.graph.synapses[turn.synapse].action)
     }
 
-    /// Whether a probe of any instance of this resource is under way or about to be: it may find one that is promoted, left
-    /// by a daemon that was started anew. The graph orders probes before what starts the same instance, no more.
+    /// Whether a probe of any instance of this resource is in flight or ready. It may find a
+    /// promoted instance left over from before a daemon restart. The graph orders a probe only
+    /// before the start of the same instance.
     fn is_probed(&self, action: &Action) -> bool {
         let base = |a: &Action| a.rsc.as_ref().map(|rsc| rsc.id.base().to_owned());
         let of = base(action);
@@ -177,14 +180,14 @@ impl Walk {
         ends.iter().all(|node| busy(node, false) < limits.per_node)
     }
 
-    /// Actions begun and not ended.
+    /// Returns the in-flight actions.
     pub(super) fn in_flight(&self) -> impl Iterator<Item = &Action> {
         self.in_flight
             .keys()
             .map(|&i| &self.graph.synapses[i].action)
     }
 
-    /// The action of this id, whatever its state.
+    /// Returns the action with this id, in any state.
     pub(super) fn action(&self, id: ActionId) -> Option<&Action> {
         self.by_action
             .get(&id)
@@ -198,21 +201,21 @@ impl Walk {
             .map_or(0, |&i| i64::from(self.graph.synapses[i].priority))
     }
 
-    /// Whether this action was begun and has not ended.
+    /// Whether this action has started and not finished.
     pub(super) fn is_in_flight(&self, id: ActionId) -> bool {
         self.by_action
             .get(&id)
             .is_some_and(|i| self.in_flight.contains_key(i))
     }
 
-    /// Whether this action was confirmed, well or badly.
+    /// Whether this action has succeeded or failed.
     pub(super) fn has_ended(&self, id: ActionId) -> bool {
         self.by_action
             .get(&id)
             .is_some_and(|&i| matches!(self.states[i], State::Done | State::Failed))
     }
 
-    /// The action ended as wanted: what waited for it may become ready.
+    /// Marks an action as successful. Its dependents may become ready.
     pub(super) fn confirm(&mut self, id: ActionId) {
         let Some(&i) = self.by_action.get(&id) else {
             return;
@@ -229,7 +232,7 @@ impl Walk {
         }
     }
 
-    /// The action ended otherwise: what waits for it never begins.
+    /// Marks an action as failed. Its dependents never start.
     pub(super) fn fail(&mut self, id: ActionId) {
         let Some(&i) = self.by_action.get(&id) else {
             return;
@@ -245,7 +248,7 @@ impl Walk {
         self.states[i] = to;
     }
 
-    /// Actions whose time is over.
+    /// Returns the actions whose deadline has passed.
     pub(super) fn overdue(&self, now: Mono) -> Vec<ActionId> {
         self.in_flight
             .iter()
@@ -259,14 +262,14 @@ impl Walk {
         self.in_flight.values().min().copied()
     }
 
-    /// True when anything was done that can have changed something. Pseudo actions are the planner's own: a plan
-    /// of nothing else, asked for again, would be the same plan, for ever.
+    /// Whether any non-pseudo action completed. Pseudo actions change nothing, so replanning after
+    /// a graph of only those would return the same graph forever.
     pub(super) fn did_something(&self) -> bool {
         let mut synapses = self.graph.synapses.iter().zip(&self.states);
         synapses.any(|(s, state)| *state == State::Done && s.action.kind != ActionKind::Pseudo)
     }
 
-    /// True when everything was done, and nothing failed.
+    /// Whether all actions succeeded.
     pub(super) fn is_complete(&self) -> bool {
         self.states.iter().all(|s| *s == State::Done)
     }
@@ -288,7 +291,7 @@ fn is_migration(action: &Action) -> bool {
     )
 }
 
-/// The nodes that an action burdens.
+/// Returns the nodes whose limits an action counts against.
 fn ends_of(action: &Action) -> Vec<&str> {
     if is_migration(action) {
         let ends: Vec<&str> = ["CRM_meta_migrate_source", "CRM_meta_migrate_target"]
@@ -313,7 +316,7 @@ mod tests {
     use super::*;
     use crate::{graph, xml};
 
-    /// Actions `KEY NODE` that wait for nothing.
+    /// Builds a graph of independent actions, each given as `KEY NODE`.
     fn walk(actions: &[&str]) -> Walk {
         let mut text = String::from("<transition_graph cluster-delay=\"60s\" transition_id=\"1\">");
         for (at, action) in actions.iter().enumerate() {
@@ -346,7 +349,7 @@ mod tests {
 
     // rules/cluster §9.2
     #[test]
-    fn no_more_is_in_flight_than_the_limits_allow() {
+    fn in_flight_actions_respect_limits() {
         let none = Limits {
             exempts_stops: false,
             batch: 0,

@@ -1,12 +1,14 @@
-//! Failures: an action nobody answered for is recorded as timed out; counts are cleared on demand. The
-//! executor's own results bring their counts with them, in the same write. // rules/cluster §11
+//! Failure records. An action without a result is recorded as timed out, and fail counts are
+//! cleared on request. Executors update fail counts themselves, in the same write as the result.
+//! // rules/cluster §11
 
 use super::*;
 use crate::cib::status::node_state::Place;
 use crate::cib::status::record::{self, Counting};
 use crate::terms::{AgentName, ExecStatus, OcfExit};
 
-/// The write of a `clear_failcount` action: its counts, and the failure that is shown.
+/// Returns the write for a `clear_failcount` action, which removes the fail counts and the
+/// displayed failure.
 pub(super) fn clear(action: &Action) -> Option<Command> {
     let (node, rsc) = (action.node.as_ref()?, action.rsc.as_ref()?);
     let place = Place::new(&node.uuid, node.name.clone());
@@ -17,7 +19,7 @@ pub(super) fn clear(action: &Action) -> Option<Command> {
     Some(record::failures_cleared(&place, &rsc.id, op))
 }
 
-/// The history entry of an action that nobody answered for. // rules/cluster §9.3
+/// Returns the history entry for an action whose result never arrived. // rules/cluster §9.3
 pub(super) fn timed_out(
     cib: &Cib,
     action: &Action,
@@ -39,7 +41,8 @@ pub(super) fn timed_out(
     ))
 }
 
-/// The history entry of an action that was ordered and may have begun; none for what leaves nothing active.
+/// Returns a pending history entry for an action that was sent and may have started, or `None` if
+/// the action cannot leave a resource active.
 pub(super) fn begun(action: &Action, key: &TransitionKey) -> Option<Command> {
     let Task::Resource(Verb::Start | Verb::Promote | Verb::MigrateTo | Verb::MigrateFrom) =
         action.task

@@ -8,7 +8,7 @@ use crate::cib::status::record;
 use crate::coordinator::ownership::{self, OnLoss, Owner};
 use crate::terms::text::is_true;
 
-/// The ownership record, and what presence says of its nodes.
+/// The ownership record, together with the failure detector's view of its nodes.
 pub(super) struct Gate<'a> {
     /// None where the check does not apply: below cluster level 3, and without quorum.
     pub(super) cib: Option<&'a Cib>,
@@ -16,7 +16,7 @@ pub(super) struct Gate<'a> {
 }
 
 impl<'a> Gate<'a> {
-    /// The entries that keep this action from beginning.
+    /// Returns the ownership entries that block this action.
     pub(super) fn blockers(&self, action: &Action) -> Vec<Owner<'a>> {
         let promotes = match action.task {
             Task::Resource(Verb::Start | Verb::MigrateTo) => false,
@@ -55,8 +55,8 @@ impl<'a> Gate<'a> {
 
     fn counts(&self, cib: &Cib, owner: Owner<'_>) -> bool {
         if owner.is_on_guest() {
-            // The policy orders a guest's resources after its container. But it takes the
-            // containers of a lost member for stopped before their budget has passed.
+            // The policy engine orders a guest's resources after its container, but it considers
+            // the containers of a lost member stopped before their stop budget has elapsed.
             let on_lost_member = |it: Owner<'_>| self.is_lost(it) && self.expires(it);
             return ownership::owners(cib).any(on_lost_member);
         }
@@ -74,7 +74,7 @@ impl<'a> Gate<'a> {
         matches!(self.peer(owner), Some(Peer::Silent { .. } | Peer::Expired))
     }
 
-    /// Whether the entry ends by itself, with its node's lease and its stop budget.
+    /// Whether the entry expires automatically after its node's lease and its stop budget.
     pub(super) fn expires(&self, owner: Owner<'_>) -> bool {
         let is_silent = self
             .peer(owner)
@@ -87,7 +87,7 @@ impl<'a> Gate<'a> {
             && state.is_some_and(join::is_bound_by_lease)
     }
 
-    /// Whether the action is blocked by an entry that ends by itself.
+    /// Whether the action is blocked by an entry that expires automatically.
     pub(super) fn delays(&self, action: &Action) -> bool {
         self.blockers(action)
             .into_iter()
@@ -109,8 +109,8 @@ impl Machine {
         applies.then(|| self.cib.clone())
     }
 
-    /// A transition ends with actions that the record blocks until further notice. Where the owner
-    /// is online its history evidently disagrees with the record, so it is probed again, once.
+    /// Reports actions that the ownership record still blocks at the end of a transition. If the
+    /// owner is online, its history disagrees with the record, so it is probed again, once.
     pub(super) fn report_blocked(&mut self, effects: &mut Vec<Effect>) {
         let (State::Walking(t), Some(cib)) = (&self.state, self.gated_cib()) else {
             return;

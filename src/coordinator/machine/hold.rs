@@ -1,8 +1,9 @@
-//! What a coordinator before this one has ordered, or this one before the node fell silent for a moment, as far as that is
-//! still under way, and nobody in the graph waits for it: the policy may have decided to leave a resource that is being
-//! stopped where it is, and takes one that is being started for started. What is ordered after it must not start beside it
-//! (S9): it waits until the result is here, or the word that it never began, which asks the policy again. Nothing else waits,
-//! no fencing, no stop.
+//! Holds back actions that depend on an in-flight operation that the current graph does not track.
+//! Such an operation was ordered by a previous coordinator, or by this one before the node was
+//! briefly unresponsive. The policy engine may leave a stopping resource where it is, and treats a
+//! starting resource as started. Resources ordered after it must not start concurrently (S9). They
+//! wait for the result, or for confirmation that the operation never started, which triggers a new
+//! plan. Fencing, stops and unrelated actions do not wait.
 
 use super::outcome::resources_of;
 use super::*;
@@ -10,7 +11,8 @@ use crate::cib::status::node_state::CONNECTION_HOST;
 use crate::xml::Element;
 
 impl Machine {
-    /// What is recorded, when an authority begins, or when history is gone.
+    /// Scans the CIB for pending operations of other coordinators. Called when the authority
+    /// changes or history is removed.
     pub(super) fn find_foreign(&mut self) {
         let states = self.cib.status().into_iter().flat_map(Element::children);
         self.foreign = states
@@ -23,8 +25,9 @@ impl Machine {
             .collect();
     }
 
-    /// The history of a resource on a node changed: perhaps by something that somebody else ordered. True when something is
-    /// under way there now that was not known of. It is looked up, since of several changes at once only the outcome is seen.
+    /// Handles a change to a resource's history on a node. Returns true if it reveals a new pending
+    /// operation of another coordinator. The history is read from the CIB because only the net
+    /// result of several simultaneous changes is visible.
     pub(super) fn note_foreign(&mut self, node: &str, rsc: &str) -> bool {
         let states = self.cib.status();
         let state = states.and_then(|all| all.child_by_id("node_state", node));
@@ -39,7 +42,7 @@ impl Machine {
         false
     }
 
-    /// Whether this history says that something somebody else ordered is under way.
+    /// Whether this history contains a pending operation that another coordinator ordered.
     fn is_foreign(&self, history: &Element) -> bool {
         let id = history.id().unwrap_or_default();
         let pending = |op| outcome::read_pending(id, op);
@@ -49,8 +52,9 @@ impl Machine {
         })
     }
 
-    /// An order is out to a node that fell silent, and may be carried out all the same. What a remote node is asked for is
-    /// only what is recorded (`daemon/remote/write.rs`), so nobody would ever tell of one that never arrived there.
+    /// Tracks a command sent to a node that became unresponsive and may still execute it. Remote
+    /// nodes are excluded: they are queried only about recorded operations
+    /// (`daemon/remote/write.rs`), so a command that never arrived would never be reported.
     pub(super) fn give_up(&mut self, action: &Action, key: &TransitionKey) {
         if let (None, Some(node), Some(op)) = (&action.router, &action.node, action.op())
             && changes_state(&op.task)
@@ -60,24 +64,27 @@ impl Machine {
         }
     }
 
-    /// What became of an order is known.
+    /// Stops tracking an abandoned command whose outcome is now known.
     pub(super) fn settle_given_up(&mut self, key: &TransitionKey) {
         self.given_up.retain(|_, (_, given_up)| given_up != key);
     }
 
-    /// In another life of a node nothing of the one before is carried out.
+    /// Drops a node's abandoned commands: a new incarnation never executes those of the previous
+    /// one.
     pub(super) fn forget_given_up(&mut self, id: NodeId) {
         self.given_up.retain(|(node, _), _| *node != id.to_string());
     }
 
-    /// The history of a node, or of resources there, is gone.
+    /// Rescans after the history of a node, or of some of its resources, was removed.
     pub(super) fn look_again_for_foreign(&mut self) {
         if !self.foreign.is_empty() {
             self.find_foreign();
         }
     }
 
-    /// Resources that nothing may bring up now. A node that is not heard does nothing that could be waited for, and one that is heard has been asked for an account of what is recorded; a remote node by the member that is connected.
+    /// Returns the resources that must not be activated now. Operations on unresponsive nodes are
+    /// not waited for. Responsive nodes have been queried about their recorded operations, and
+    /// remote nodes are queried by their connection host.
     pub(super) fn held(&self) -> BTreeSet<String> {
         let nothing = self.foreign.is_empty() && self.given_up.is_empty();
         if nothing || !matches!(self.authority, Authority::Leader(_)) {
@@ -89,7 +96,7 @@ impl Machine {
         what_follows(self.cib.configuration(), going.collect())
     }
 
-    /// Whether the node with this id, or the member that is connected to it, is there.
+    /// Whether the node with this id, or its connection host, is alive.
     fn hears(&self, node: &str) -> bool {
         let alive = |id: &NodeId| matches!(self.peers.get(id), Some(Peer::Alive { .. }));
         if let Ok(id) = node.parse().map(NodeId)
@@ -106,7 +113,7 @@ impl Machine {
     }
 }
 
-/// Whether what is ordered after a resource has to wait while this is done to it.
+/// Whether resources ordered after a resource must wait while this operation runs on it.
 fn changes_state(verb: &Verb) -> bool {
     match verb {
         Verb::Start | Verb::Promote | Verb::MigrateTo | Verb::MigrateFrom => true,
@@ -122,7 +129,7 @@ fn changes_state(verb: &Verb) -> bool {
     }
 }
 
-/// These resources, and all that is ordered after one of them, directly or through others.
+/// Returns these resources and all resources ordered after them, directly or transitively.
 fn what_follows(configuration: Option<&Element>, going: BTreeSet<String>) -> BTreeSet<String> {
     let mut follows: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut edge = |first: &str, then: &str| {
@@ -163,7 +170,7 @@ fn what_follows(configuration: Option<&Element>, going: BTreeSet<String>) -> BTr
     found
 }
 
-/// A collective waits for what its members wait for, and they for what it waits for.
+/// Adds edges in both directions between a collective resource and its members.
 fn contained(rsc: &Element, edge: &mut impl FnMut(&str, &str)) {
     let id = rsc.id().unwrap_or_default();
     if let Some(template) = rsc.get("template") {
@@ -179,7 +186,7 @@ fn contained(rsc: &Element, edge: &mut impl FnMut(&str, &str)) {
     }
 }
 
-/// Those named here, each after the one before.
+/// Adds an edge between each pair of consecutive resources in the constraint's sets.
 fn chain(order: &Element, edge: &mut impl FnMut(&str, &str)) {
     let named = order.descendants().filter(|e| e.is("resource_ref"));
     let ids: Vec<&str> = named.filter_map(Element::id).collect();
@@ -194,7 +201,7 @@ mod tests {
     use crate::xml::{Limits, parse};
 
     #[test]
-    fn what_is_ordered_after_something_follows_it() {
+    fn finds_resources_ordered_after_a_resource() {
         let text = r#"<configuration><resources>
             <primitive id="disk"/><primitive id="db"/><primitive id="alone"/>
             <clone id="web-clone"><group id="web"><primitive id="w1"/><primitive id="w2"/></group></clone></resources>

@@ -1,17 +1,18 @@
-//! Presence becomes membership: every look compares what should be written with what is.
+//! Reconciles membership in the CIB with the failure detector on every step.
 
 use super::*;
 use crate::coordinator::ownership;
 use crate::seeded::{Bug, seeded};
 
 impl Machine {
-    /// What a new coordinator writes first: who it is, that there is quorum, and which nodes exist.
+    /// Makes a new coordinator's first writes: the DC, quorum and the node list.
     pub(super) fn lead(&mut self, effects: &mut Vec<Effect>) {
         self.ensure_quorum(effects);
         self.ensure_nodes(effects);
     }
 
-    /// A document from elsewhere may take it away, or name another coordinator; without quorum nothing would be started.
+    /// Restores `dc-uuid` and `have-quorum`, which a replaced CIB may drop or change. Without
+    /// quorum no resource would start.
     pub(super) fn ensure_quorum(&mut self, effects: &mut Vec<Effect>) {
         let under_way = self.writes.values().any(|p| *p == Purpose::Quorum);
         if under_way || !matches!(self.authority, Authority::Leader(_)) {
@@ -27,13 +28,14 @@ impl Machine {
         }
     }
 
-    /// Every member that runs resources has its `node` element.
+    /// Ensures that every member that runs resources has a `node` element.
     pub(super) fn ensure_nodes(&mut self, effects: &mut Vec<Effect>) {
         self.ensure_nodes_of(|_, _| true, effects);
     }
 
-    /// The same for those that are there. One that has left may have lost its element by hand, and gets it when it is back; and
-    /// a node of an earlier release may have let in a configuration without this cluster's machines.
+    /// Ensures that every live member has a `node` element. An operator may have removed the
+    /// element of an offline node, which gets it back when it returns. A node of an earlier release
+    /// may also have accepted a configuration that lacks this cluster's nodes.
     pub(super) fn ensure_nodes_of_the_living(&mut self, effects: &mut Vec<Effect>) {
         let alive = |peers: &BTreeMap<NodeId, Peer>, id: NodeId| {
             matches!(peers.get(&id), Some(Peer::Alive { .. }))
@@ -58,14 +60,15 @@ impl Machine {
         }
     }
 
-    /// A machine that joined under this leader has never run anything, and says so in its entry: one that is not known at all
-    /// may run what nobody remembers, and is fenced before anything is started. Its daemon may be started at any later time.
+    /// Records that a node that joined under this leader has never run resources. A node without a
+    /// `node_state` might run anything, and is fenced before any resource starts. The new node's
+    /// daemon may be started at any later time.
     pub(super) fn welcome(
         &mut self,
         known: &BTreeMap<NodeId, NodeName>,
         effects: &mut Vec<Effect>,
     ) {
-        // Who knew no members has not seen anybody join.
+        // Without a previous member list, no join has been observed.
         if known.is_empty() || !matches!(self.authority, Authority::Leader(_)) {
             return;
         }
@@ -90,7 +93,7 @@ impl Machine {
                 effects.push(Effect::Life(id, Some(incarnation)));
                 self.on_responding(id, before, effects);
             }
-            // It may be heard again in the same life, and then carries out what it was ordered.
+            // The same incarnation may respond again and then execute the commands it was sent.
             Peer::Suspect { .. } | Peer::Silent { .. } => {}
             Peer::Expired => effects.push(Effect::Life(id, None)),
         }
@@ -124,7 +127,7 @@ impl Machine {
                 if life.is_none_or(|life| life == incarnation.to_string()) {
                     self.ask_for_accounts(id, effects);
                 } else {
-                    // An order is for one life of a node: the new one does not know of it.
+                    // Commands target one incarnation, so the new one does not know them.
                     self.fail_on(id, false, effects);
                 }
             }
@@ -132,7 +135,7 @@ impl Machine {
             Peer::Silent { .. } | Peer::Expired => {
                 let proven = peer == Peer::Expired && proof == Proof::Lease
                     || state.is_some_and(|s| s.get("expected") == Some("down"));
-                // Where nothing is decided of it yet, it may still answer.
+                // While the node's state is undecided, it may still return a result.
                 if proven || peer == Peer::Expired || proof == Proof::Fencing {
                     self.fail_on(id, !proven, effects);
                 }
@@ -140,7 +143,7 @@ impl Machine {
         }
     }
 
-    /// Undoes what was decided because a node was silent.
+    /// Undoes the decisions that were made because a node was unresponsive.
     fn on_responding(&mut self, id: NodeId, before: Option<Peer>, effects: &mut Vec<Effect>) {
         let name = self.name_of(id);
         let evicted = self.evicted.len();
@@ -164,17 +167,19 @@ impl Machine {
         }
     }
 
-    /// Orders to a node that is not there end here. // rules/cluster §8.4
+    /// Fails the in-flight actions on a lost node. // rules/cluster §8.4
     ///
-    /// As long as it is not proven to be dead it may carry out what it has, so what would be active there is recorded as
-    /// begun: it must not begin anywhere else before there is proof.
+    /// Until the node is proven dead it may still execute them. Actions that activate a resource
+    /// are therefore recorded as pending, so that the resource does not start elsewhere without
+    /// proof.
     fn fail_on(&mut self, id: NodeId, may_go_on: bool, effects: &mut Vec<Effect>) {
         let name = self.name_of(id);
         let there = |a: &Action| perform::place(a).is_some_and(|place| *place == name);
         self.fail_where(there, &name, may_go_on, effects);
     }
 
-    /// The connection to a remote node is lost: what is ordered there has no answer any more, and may go on all the same.
+    /// Fails the in-flight actions on a remote node whose connection was lost. They return no
+    /// result but may keep running.
     pub(super) fn fail_through(&mut self, remote: &NodeName, effects: &mut Vec<Effect>) {
         let there = |a: &Action| {
             a.router.is_some() && a.node.as_ref().is_some_and(|node| node.name == *remote)
@@ -221,8 +226,9 @@ impl Machine {
         self.abort(Abort::restart("Node failure"), name.as_str(), effects);
     }
 
-    /// Results may have been written and overwritten unseen. Orders are still out, under this term, so they are not given
-    /// up: their nodes say what became of them.
+    /// Handles missed CIB changes, in which results may have been written and overwritten. Commands
+    /// sent in this term are still outstanding, so their nodes are queried for the outcome instead
+    /// of abandoning them.
     pub(super) fn on_missed(&mut self, effects: &mut Vec<Effect>) {
         if let State::Walking(t) = &self.state {
             let orders = t
@@ -255,8 +261,9 @@ impl Machine {
         }
     }
 
-    /// Lets a node say what became of operations that are recorded as under way there, and that nobody here waits for:
-    /// who ordered them is gone, or gave up, and perhaps the order never arrived.
+    /// Queries a node for the outcome of pending operations that no action is waiting for. The
+    /// coordinator that ordered them is gone or abandoned them, and the command may never have
+    /// arrived.
     pub(super) fn ask_for_accounts(&self, id: NodeId, effects: &mut Vec<Effect>) {
         let given_up = self
             .given_up
@@ -286,8 +293,8 @@ impl Machine {
         }
     }
 
-    /// Something is waited for that nobody here ordered. Perhaps its node knows as little of it: an entry may have been
-    /// written by hand, or come with an old CIB.
+    /// Queries a node about a pending operation that this coordinator did not order. The node may
+    /// not know it either: the entry may have been written by hand or restored with an old CIB.
     pub(super) fn ask_what_became_of(&self, node: &str, entry: &Entry, effects: &mut Vec<Effect>) {
         if let Ok(id) = node.parse().map(NodeId)
             && let Some(Peer::Alive { .. }) = self.peers.get(&id)
@@ -297,7 +304,7 @@ impl Machine {
         }
     }
 
-    /// Writes where membership differs from presence.
+    /// Updates every `node_state` that differs from the failure detector's view.
     pub(super) fn review_members(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if !matches!(self.authority, Authority::Leader(_)) {
             return;
@@ -379,31 +386,34 @@ impl Machine {
         }
     }
 
-    /// In which life a node is, as its entry has it.
+    /// Returns the incarnation recorded in a node's `node_state`.
     pub(super) fn life_of(&self, name: &NodeName) -> Option<u64> {
         let state = join::state_of(&self.cib, self.id_of(name)?)?;
         state.get("incarnation")?.parse().ok()
     }
 
-    /// In which life a node was heard last, else as its entry has it.
+    /// Returns the latest incarnation seen of a node, falling back to its `node_state`.
     pub(super) fn newest_life_of(&self, name: &NodeName) -> Option<u64> {
         let heard = self.id_of(name).and_then(|id| self.lives.get(&id).copied());
         heard.or_else(|| self.life_of(name))
     }
 
-    /// A life is over: from now on its last words count for nothing here, also before that is recorded.
+    /// Marks an incarnation as dead. Its delayed messages are ignored from now on, even before the
+    /// CIB records it.
     pub(super) fn condemn(&mut self, id: NodeId, life: u64, effects: &mut Vec<Effect>) {
         self.ended.insert(id, life);
         effects.push(Effect::Condemn(id, life));
-        // What it was ordered and has not taken is of no use any more. Its lease may last for long.
+        // Drop undelivered commands now, because the node's lease may last much longer.
         if self.lives.get(&id).is_none_or(|newest| *newest == life) {
             effects.push(Effect::Life(id, None));
         }
     }
 
-    /// Lives that speak although they count as dead get no lease, whoever led when they were fenced: last words arrive late,
-    /// a device may lie, a person may vouch for what is not so. Should such a node live, this makes it stop what it runs and
-    /// come back as somebody new; also the one that coordinates, to whom nobody else grants anything.
+    /// Denies leases to fenced incarnations that still send heartbeats, whichever leader fenced
+    /// them. Heartbeats can be delayed, a device can report false success, and a manual
+    /// confirmation can be wrong. If such a node is alive, this makes it stop its resources and
+    /// rejoin with a new incarnation. This includes the coordinator itself, which gets its lease
+    /// from no other node.
     fn condemn_the_dead(&self, effects: &mut Vec<Effect>) {
         if seeded(Bug::CondemnForgotten) {
             return;
@@ -420,13 +430,15 @@ impl Machine {
         }
     }
 
-    /// What a node does without a lease: as it was heard, else as an earlier leader heard it.
+    /// Returns a node's lease-expiry policy as reported to this leader, or else as recorded by an
+    /// earlier one.
     pub(super) fn pledge_of(&self, id: NodeId) -> Option<Pledge> {
         let heard = self.pledges.get(&id).copied();
         heard.or_else(|| join::state_of(&self.cib, id).and_then(join::pledged))
     }
 
-    /// Whether there are watchdogs is a fact of the nodes, and an option for the policy. // rules/cluster §16.9
+    /// Keeps the `have-watchdog` option, which the policy engine reads, in sync with what the nodes
+    /// report. // rules/cluster §16.9
     pub(super) fn ensure_watchdog_option(&mut self, effects: &mut Vec<Effect>) {
         if !matches!(self.authority, Authority::Leader(_)) {
             return;
@@ -455,7 +467,8 @@ impl Machine {
         self.write(Purpose::Watchdog, command, effects);
     }
 
-    /// Ids of the set and the pair in which a cluster option stands, or where tools would write it.
+    /// Returns the ids of the set and nvpair that hold a cluster option, or the ids that the tools
+    /// would use.
     fn place_of(&self, name: &str) -> (String, String) {
         let sets = self.cib.section("crm_config").into_iter();
         let found = sets.flat_map(|config| config.children()).find_map(|set| {
@@ -477,7 +490,7 @@ impl Machine {
         join::proof(enabled.unwrap_or(true), &policy.to_ascii_lowercase())
     }
 
-    /// A cluster option as written in the first set that has it; rules do not count here.
+    /// Returns a cluster option from the first set that defines it. Rules are not evaluated.
     pub(super) fn option(&self, names: &[&str]) -> Option<String> {
         self.cib
             .section("crm_config")?
@@ -490,7 +503,8 @@ impl Machine {
             .map(str::to_owned)
     }
 
-    /// Until then a node that was never heard is late, not lost.
+    /// Returns the end of the startup grace period. Until then, a node that has never been seen is
+    /// not considered lost.
     pub(super) fn grace_ends(&self) -> Option<Mono> {
         let asked = options::duration_ms(&self.cib, "dc-deadtime").unwrap_or(0);
         let grace_ms = self.settings.startup_grace_ms.max(asked);
@@ -506,13 +520,14 @@ impl Machine {
         })
     }
 
-    /// Whether enough is known of every member to plan: present, lost, or late for long enough.
+    /// Whether every member's state is known well enough to plan: online, lost, or past the grace
+    /// period.
     pub(super) fn everyone_is_judged(&self, now: Mono) -> bool {
         let grace_over = self.grace_ends().is_none_or(|end| now >= end);
         self.members.keys().all(|id| match self.peers.get(id) {
             None => false,
             Some(Peer::Silent { heard: false }) => grace_over || !self.someone_is_late(),
-            // The policy would fence a node that it finds unclean or unknown.
+            // The policy engine would fence a node that it finds unclean or unknown.
             Some(Peer::Suspect { heard: false }) => join::state_of(&self.cib, *id)
                 .is_some_and(|state| state.get("expected") == Some("down")),
             Some(_) => true,

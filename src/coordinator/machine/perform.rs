@@ -1,4 +1,4 @@
-//! An action begins: who is asked, and how long one waits for it. // rules/cluster §9.3
+//! Action dispatch: where each action is sent, and its deadline. // rules/cluster §9.3
 
 use super::startup::FENCED_BOOT;
 use super::*;
@@ -7,10 +7,11 @@ use crate::seeded::{Bug, seeded};
 
 /// How long a coordinator that is to be fenced waits for another node to take over.
 const HANDOVER_MS: u64 = 3_000;
-/// Once `stonith-max-attempts` is used up: the first pause between attempts, which doubles, and the longest.
+/// Initial and maximum backoff between attempts once `stonith-max-attempts` is exhausted. The
+/// backoff doubles each time.
 const FENCING_PAUSES_MS: (u64, u64) = (5_000, 60_000);
 
-/// The node whose executor gets an action: its own, or the one that reaches it.
+/// Returns the node whose executor receives an action: the target itself, or its connection host.
 pub(super) fn place(action: &Action) -> Option<&NodeName> {
     action
         .router
@@ -18,11 +19,11 @@ pub(super) fn place(action: &Action) -> Option<&NodeName> {
         .or(action.node.as_ref().map(|n| &n.name))
 }
 
-/// How long an action may stay without an answer, in milliseconds.
+/// Returns how long to wait for an action's result, in milliseconds.
 pub(super) fn patience(action: &Action, cluster_delay_ms: u64, fencing_ms: u64) -> u64 {
     let own = match action.kind {
         ActionKind::Pseudo => 0,
-        // Its delays and all levels of a topology come on top; the fencer keeps its own time.
+        // Fencing delays and all topology levels come on top; the fencer enforces its own timeout.
         ActionKind::Cluster if action.task == Task::Fence => fencing_ms * 12 / 10,
         ActionKind::Cluster => 0,
         ActionKind::Resource => timeout_ms(action) + span(action.meta("start_delay")),
@@ -30,7 +31,7 @@ pub(super) fn patience(action: &Action, cluster_delay_ms: u64, fencing_ms: u64) 
     own + cluster_delay_ms
 }
 
-/// The time an agent has; the field's default is 20 s.
+/// Returns the agent timeout. Pacemaker's default is 20 s.
 pub(super) fn timeout_ms(action: &Action) -> u64 {
     action.timeout_ms().filter(|ms| *ms > 0).unwrap_or(20_000)
 }
@@ -39,7 +40,8 @@ fn span(text: Option<&str>) -> u64 {
     crate::terms::span::ms_or_zero(text)
 }
 
-/// A transaction holds no transactions.
+/// Wraps commands in a transaction. A single command is returned as is, because transactions cannot
+/// be nested.
 fn transaction(mut commands: Vec<Command>) -> Command {
     match commands.pop() {
         Some(only) if commands.is_empty() => only,
@@ -50,7 +52,8 @@ fn transaction(mut commands: Vec<Command>) -> Command {
     }
 }
 
-/// What the next plan compares with: whether a remote node is in maintenance. // rules/cluster §8.3
+/// Records whether a remote node is in maintenance, for the next plan to compare with.
+/// // rules/cluster §8.3
 fn maintenance(one: &crate::graph::NodeMaintenance) -> Command {
     let state = crate::xml::Element::new("node_state")
         .with("id", &one.node)
@@ -85,7 +88,7 @@ impl Machine {
                 let commands = gone.map(join::guest_gone).unwrap_or_default();
                 self.write_for(&action, commands, effects);
             }
-            // No agent can forget a history: graphs have it among what agents do all the same.
+            // Graphs list `delete` as a resource action, but agents cannot delete history.
             ActionKind::Resource if action.task == Verb::Delete => {
                 self.cluster_action(key, &action, effects);
             }
@@ -153,7 +156,8 @@ impl Machine {
                 action.key,
                 there.unwrap_or_default(),
             )));
-            // Asked again, the policy would say the same: what changes that is news of its own.
+            // Do not replan: the result would be the same. Any change that unblocks the action
+            // triggers a plan itself.
             if let State::Walking(t) = &mut self.state {
                 t.walk.fail(action.id);
             }
@@ -260,12 +264,12 @@ impl Machine {
                 ));
                 self.write_for(action, vec![command], effects);
             }
-            // These ask nothing of anybody here.
+            // These actions need no work here.
             (Task::Resource(_) | Task::Point(_), Some(_)) | (_, None) => self.confirm(action.id),
         }
     }
 
-    /// Writes; the action is done when the write is.
+    /// Writes the commands and confirms the action once they are committed.
     fn write_for(&mut self, action: &Action, commands: Vec<Command>, effects: &mut Vec<Effect>) {
         let State::Walking(t) = &self.state else {
             return;
@@ -299,7 +303,7 @@ impl Machine {
             Command::modify("status", state).or_create(),
             effects,
         );
-        // A node that coordinates leaves last. // rules/cluster §12.3
+        // The coordinator's own node shuts down last. // rules/cluster §12.3
         if id == self.settings.me {
             if let State::Walking(t) = &mut self.state {
                 t.leave_last = Some(key);
@@ -310,7 +314,7 @@ impl Machine {
         self.confirm(action.id);
     }
 
-    /// "External Fencing Operation". // rules/cluster §10.1
+    /// Handles an "External Fencing Operation". // rules/cluster §10.1
     pub(super) fn on_fenced_outside(
         &mut self,
         target: &NodeName,
@@ -382,8 +386,9 @@ impl Machine {
         let shot = t.shots.get(&id).copied().unwrap_or_default();
         let entry = self.life_of(&node.name);
         match result {
-            // It is back, and nobody can say whether that was before or after it was shot: what ran in the life that was
-            // to end was forgotten when the new one joined. Should that be dead, it is silent, and is fenced for itself.
+            // The node rejoined, and it is unknown whether that was before or after the fencing.
+            // The targeted incarnation's history was cleared when the new one joined. If the new
+            // incarnation is dead, it becomes unresponsive and is fenced separately.
             Ok(by) if entry != shot.entry && entry != shot.life => {
                 let name = &node.name;
                 effects.push(Effect::Say(format!(

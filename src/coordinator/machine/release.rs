@@ -1,8 +1,9 @@
-//! Recovery without a fence device: ownership ends with a node's lease plus each resource's stop budget.
+//! Recovery without a fence device: ownership expires after a node's lease plus each resource's
+//! stop budget.
 //!
-//! Addresses under the short lease are released while their node is only suspected. The node is
-//! still online for the policy, so their history there is removed and they are banned from it
-//! until it responds again or is lost.
+//! Addresses under the short lease are released while their node is only suspected. The policy
+//! engine still sees the node as online, so their history there is removed and they are banned from
+//! it until it responds again or is lost.
 
 use super::*;
 use crate::cib::status::node_state::{NodeState, Place};
@@ -20,7 +21,7 @@ impl Lapse {
             .is_some_and(|(budget, expired)| expired >= budget)
     }
 
-    /// The same since the end of the short lease.
+    /// Whether an entry's stop budget has passed since the end of the short lease.
     pub(crate) fn outlasts_short(&self, owner: Owner<'_>) -> bool {
         let undertaking = owner.open_undertaking();
         let due = undertaking.and_then(|it| Some(it.short_lease_ms? + it.budget_ms));
@@ -51,7 +52,8 @@ impl Machine {
                     .is_some_and(|it| it.short_lease_ms.is_some())
             };
             due = owners().filter(is_short).collect();
-            // All or none: the policy would stop the rest of a group before it moved a part.
+            // All or none: the policy engine would stop the rest of a group before moving part of
+            // it.
             let is_due = |it: &Owner<'_>| lapse.outlasts_short(*it) && !it.is_pending();
             if due.is_empty() || !due.iter().all(is_due) || self.has_orders_out(id) {
                 return;
@@ -75,7 +77,8 @@ impl Machine {
         );
     }
 
-    /// Whether the node may still carry out a command: its run lease is valid.
+    /// Whether the node has outstanding commands, which it may still execute while its run lease is
+    /// valid.
     fn has_orders_out(&self, id: NodeId) -> bool {
         let name = self.name_of(id);
         let in_flight = match &self.state {
@@ -92,7 +95,8 @@ impl Machine {
                 .any(|(node, _)| *node == id.to_string())
     }
 
-    /// The policy's input: the CIB, with released addresses banned from their suspected node.
+    /// Returns the policy engine's input: the CIB, with released addresses banned from their
+    /// suspected node.
     pub(super) fn planning_input(&self) -> Cib {
         let is_online = |id: NodeId| {
             join::state_of(&self.cib, id).is_some_and(|state| NodeState::read(state).is_active())

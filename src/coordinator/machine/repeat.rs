@@ -1,26 +1,28 @@
-//! A plan that was carried out, and is wanted again as it was, though nothing else happened: what is recorded is broken, or
-//! an agent says what is not so, and no repetition mends that. It is named, and done again after longer and longer pauses.
-//! Whatever else happens is planned for at once.
+//! Detects transitions that make no progress. If a completed plan is scheduled again unchanged with
+//! no other event, the history is corrupt or an agent reports a false result, and repeating does
+//! not help. The plan is reported and retried with exponential backoff. Any other event still
+//! triggers a plan immediately.
 
 use super::*;
 
-/// Why a plan is asked for, what says least first.
+/// The reason for requesting a plan, least significant first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Asked {
-    /// Time alone.
+    /// A timer expired.
     TimePassed,
-    /// The plan before was carried out, and nothing else happened.
+    /// The previous transition completed, and nothing else changed.
     Complete,
-    /// Something happened.
+    /// The cluster state changed.
     News,
 }
 
-/// So often a plan may follow upon itself before it has to wait: the first time may find what came too late for it.
+/// Number of identical repeats at which backoff begins. The first repeat may be due to a change
+/// that came too late for the original plan.
 const PATIENCE: u32 = 3;
-/// The first pause, which doubles each time, and the longest, in milliseconds.
+/// Initial and maximum backoff in milliseconds. It doubles each time.
 const PAUSES_MS: (u64, u64) = (10_000, 900_000);
 
-/// How often the newest plan followed upon itself.
+/// Counts consecutive repeats of the latest plan.
 #[derive(Debug, Default)]
 pub(super) struct Repeats {
     deeds: Vec<String>,
@@ -28,14 +30,14 @@ pub(super) struct Repeats {
 }
 
 impl Repeats {
-    /// This plan was made for that reason. For how many milliseconds it has to wait, if it has to.
+    /// Records a plan and its reason. Returns the backoff in milliseconds if the plan must wait.
     pub(super) fn planned(&mut self, graph: &Graph, why: Asked) -> Option<u64> {
         let deeds: Vec<String> = deeds_of(graph);
         let same = deeds == self.deeds;
         self.deeds = deeds;
         match why {
             Asked::Complete if same => self.times += 1,
-            // The pause is over.
+            // The backoff has elapsed.
             Asked::TimePassed if same => return None,
             _ => self.times = 0,
         }
@@ -44,12 +46,12 @@ impl Repeats {
         Some(first.saturating_mul(1 << more.min(20)).min(longest))
     }
 
-    /// Nothing is wanted any more.
+    /// Resets the counter once no actions are scheduled.
     pub(super) fn end(&mut self) {
         *self = Self::default();
     }
 
-    /// What is done again and again in vain.
+    /// Returns the actions that keep repeating without effect.
     pub(super) fn in_vain(&self) -> &[String] {
         if self.times < PATIENCE {
             return &[];
@@ -84,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_that_follows_upon_itself_waits_longer_each_time() {
+    fn repeated_plan_backs_off_exponentially() {
         let (mut repeats, plan) = (Repeats::default(), graph(&["a_start_0"]));
         assert_eq!(repeats.planned(&plan, Asked::News), None);
         assert_eq!(repeats.planned(&plan, Asked::Complete), None);
@@ -107,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn another_plan_is_no_repetition() {
+    fn different_plan_is_not_a_repeat() {
         let mut repeats = Repeats::default();
         for n in 0..20 {
             let key = if n % 2 == 0 { "a_start_0" } else { "a_stop_0" };

@@ -1,5 +1,5 @@
-//! The CIB changed: results of the transition in hand confirm or fail its actions, everything else
-//! that matters aborts it. // rules/cluster §10
+//! CIB change handling. Results for the current transition confirm or fail its actions; any other
+//! relevant change aborts it. // rules/cluster §10
 
 use super::*;
 use crate::seeded::{Bug, seeded};
@@ -50,12 +50,13 @@ impl Machine {
         }
     }
 
-    /// What an action of this graph takes down loses its history: that is expected.
+    /// Whether an action of this graph takes the node down, so that the removal of its history is
+    /// expected.
     fn goes_down(&self, node: &str) -> bool {
         matches!(&self.state, State::Walking(t) if t.downed.iter().any(|d| d == node))
     }
 
-    /// A clean-up of this graph is under way on this node.
+    /// Whether this graph has started a cleanup on the node.
     fn we_forget(&self, node: &str) -> bool {
         let State::Walking(t) = &self.state else {
             return false;
@@ -67,7 +68,8 @@ impl Machine {
         })
     }
 
-    /// A history entry went away: that is how a cancelled recurring action shows.
+    /// Handles a removed history entry, which is how the cancellation of a recurring action is
+    /// confirmed.
     fn on_op_gone(&mut self, node: &str, entry: &Entry, effects: &mut Vec<Effect>) {
         self.note_foreign(node, entry.op.rsc.as_str());
         if let State::Walking(t) = &self.state {
@@ -81,8 +83,8 @@ impl Machine {
                 return;
             }
         }
-        // A last_failure entry that goes away with its fail count is part of a clean-up, which
-        // shows as a change of attributes; anything else is news.
+        // A last_failure entry that is removed with its fail count is part of a cleanup, which
+        // appears as an attribute change. Any other removal is an unexpected change.
         if !self.goes_down(node) {
             let name = self.name_of_uuid(node);
             self.abort(Abort::restart("Resource operation removal"), &name, effects);
@@ -109,7 +111,7 @@ impl Machine {
         };
         let ignored = action.as_ref().and_then(|a| a.meta("on_fail")) == Some("ignore");
         effects.push(Effect::Say(say_result(&what, entry)));
-        // A connection has the name of the remote node to which it leads.
+        // A connection resource has the same name as its remote node.
         if failed && entry.op.task == Verb::Monitor && entry.op.interval_ms > 0 {
             self.fail_through(&NodeName::from(entry.op.rsc.as_str()), effects);
         }
@@ -138,7 +140,7 @@ impl Machine {
                     t.walk.confirm(id);
                 }
             }
-            // Reported again, as recurring results and last_failure twins are.
+            // A repeated report, as for recurring results and last_failure duplicates.
             Some(id) if t.walk.has_ended(id) && !failed => {}
             _ => self.abort(
                 Abort::restart(foreign_text(entry, &self.uuid)),
@@ -148,7 +150,7 @@ impl Machine {
         }
     }
 
-    /// An order will not be carried out: what hangs on it is decided anew.
+    /// Handles a command that will not be executed: the actions that depend on it are replanned.
     pub(super) fn on_not_done(
         &mut self,
         key: &TransitionKey,
@@ -166,7 +168,7 @@ impl Machine {
         }
     }
 
-    /// Actions without an answer in time fail, and that is recorded. // rules/cluster §9.3
+    /// Fails overdue actions and records the timeout. // rules/cluster §9.3
     pub(super) fn expire(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let State::Walking(t) = &mut self.state else {
             return;
@@ -196,7 +198,7 @@ impl Machine {
         }
     }
 
-    /// What the CIB alone can settle: a cancel of something that is not in the history is done.
+    /// Confirms cancellations of operations that are not in the history.
     pub(super) fn confirm_cancelled(&mut self) {
         let State::Walking(t) = &self.state else {
             return;
@@ -216,7 +218,7 @@ impl Machine {
         let (Some(node), Some(op)) = (&cancel.node, cancel.cancels()) else {
             return false;
         };
-        // The entry of its last failure stays, whoever cancels it.
+        // The last_failure entry remains after any cancellation.
         let entry = op.to_string();
         self.cib
             .status()
@@ -252,7 +254,7 @@ impl Machine {
     }
 }
 
-/// The field's name for a result that the transition in hand does not wait for.
+/// Returns Pacemaker's abort reason for a result that the current transition is not waiting for.
 fn foreign_text(entry: &Entry, uuid: &str) -> &'static str {
     if entry.key.transition == -1 {
         "Unexpected event"

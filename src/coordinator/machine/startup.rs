@@ -1,4 +1,5 @@
-//! What follows from how a node's new incarnation began: after a reload, a reboot, or fabric fencing.
+//! Join handling that depends on how a node's new incarnation started: after a reload, a reboot, or
+//! fabric fencing.
 
 use super::*;
 use crate::cib::status::node_state::NodeState;
@@ -33,15 +34,16 @@ impl Machine {
         self.startups.get(&id).copied().unwrap_or_default()
     }
 
-    /// Whether a node's transient attributes outlive its incarnation, as they do in a reload.
+    /// Whether a node's transient attributes carry over to its new incarnation, as they do in a
+    /// reload.
     pub(super) fn keeps_attributes(&self, id: NodeId) -> bool {
         join::state_of(&self.cib, id).is_some_and(|state| {
             NodeState::read(state).is_active() && self.startup_of(id).continues(state)
         })
     }
 
-    /// Whether a node must stay out: fabric fencing left its resources running, and unfencing would
-    /// give them their storage back.
+    /// Whether a node must not rejoin before it reboots: fabric fencing left its resources running,
+    /// and unfencing would give them their storage back.
     pub(super) fn awaits_reboot(&self, id: NodeId) -> bool {
         let fenced = join::state_of(&self.cib, id).and_then(|state| state.get(FENCED_BOOT));
         fenced.and_then(|boot| boot.parse().ok()) == Some(self.startup_of(id).boot)
@@ -54,7 +56,8 @@ impl Machine {
         if join::state_of(&self.cib, id).is_some_and(|state| startup.has_rebooted(state)) {
             commands.push(ownership::release_all(&id.to_string()));
         }
-        // A node of an older release does not say, and what a newer one said no longer applies.
+        // A node of an older release reports no boot id, so clear the one that a newer release
+        // reported.
         let is_known = join::state_of(&self.cib, id).is_some_and(|state| state.has(BOOT));
         if startup.boot != 0 || is_known {
             let boot = Some(startup.boot).filter(|boot| *boot != 0);
@@ -69,7 +72,8 @@ impl Machine {
         commands
     }
 
-    /// The write that records the boot of a node which joined while an older level or leader was in force.
+    /// Returns the write that records the boot id of a node that joined under an older cluster
+    /// level or leader.
     pub(super) fn missing_boot(&self, id: NodeId) -> Option<Command> {
         let is_current = !self.announced.contains(&id);
         let boot = Some(self.startup_of(id).boot).filter(|boot| *boot != 0 && is_current)?;
@@ -89,8 +93,8 @@ impl Machine {
         self.cluster_was_down() && !self.members.keys().all(|id| self.peers.contains_key(id))
     }
 
-    /// Whether there are tickets and no member has stayed up. Another site may hold them by now,
-    /// so they are dropped: they are persistent here only because the whole status is.
+    /// Whether there are tickets and no member has stayed up. Another site may hold the tickets by
+    /// now, so they are dropped. They persist here only because the whole status section does.
     fn cluster_was_down(&self) -> bool {
         let stayed_up = |(id, peer): (&NodeId, &Peer)| {
             let (Peer::Alive { incarnation }, Some(state)) = (peer, join::state_of(&self.cib, *id))

@@ -1,4 +1,5 @@
-//! A coordinator in a world of one document: its writes are applied at once, its graphs come from the test.
+//! Coordinator tests against a single CIB. Writes are applied immediately, and the test supplies
+//! the graphs.
 
 use super::*;
 use crate::cib::apply;
@@ -25,12 +26,12 @@ struct World {
     told: Vec<(NodeId, Deed)>,
     through: Vec<(NodeId, NodeName, Deed)>,
     said: Vec<String>,
-    /// Writes that are under way, if they take time.
+    /// Pending writes, if writes are delayed.
     slow: Option<Vec<(WriteId, Command)>>,
 }
 
 impl World {
-    /// Three nodes, h1 is this one; the options are those of `crm_config`.
+    /// Creates three nodes, of which h1 is the local one, with these `crm_config` options.
     fn new(options: &[(&str, &str)]) -> Self {
         let mut root = Cib::empty().into_root();
         let mut set = Element::new("cluster_property_set").with("id", "o");
@@ -104,14 +105,14 @@ impl World {
         self.step(Event::Written { id, result });
     }
 
-    /// What is under way arrives, in its order; from now on writes take no time.
+    /// Commits the pending writes in order and stops delaying writes.
     fn commit_slow(&mut self) {
         for (id, command) in self.slow.take().into_iter().flatten() {
             self.commit(id, &command);
         }
     }
 
-    /// Somebody else writes.
+    /// Applies a write from another source.
     fn write(&mut self, command: &Command) {
         let applied = apply(&self.cib, command);
         applied.answer.expect("the test writes what may be written");
@@ -138,7 +139,7 @@ impl World {
         }
     }
 
-    /// h2 has fallen silent, and the shot is under way.
+    /// Returns a cluster in which h2 is unresponsive and being fenced.
     fn shooting_h2() -> (Self, TransitionKey) {
         let mut w = Self::new(&[("stonith-enabled", "true")]);
         w.lead();
@@ -149,7 +150,7 @@ impl World {
         (w, key)
     }
 
-    /// The policy's answer to the last question.
+    /// Answers the latest plan request with this graph.
     fn plan(&mut self, synapses: Vec<Synapse>) {
         let plan = *self.asked.last().expect("the policy was asked");
         let graph = Box::new(Graph {
@@ -159,12 +160,12 @@ impl World {
         self.step(Event::Planned { plan, graph });
     }
 
-    /// The node reports how an order ended.
+    /// Reports the result of a command.
     fn result(&mut self, order: &Order, rc: i32) {
         self.reported(order, ExecStatus::Done, rc);
     }
 
-    /// The same for any state of it.
+    /// Reports a command with any execution status.
     fn reported(&mut self, order: &Order, status: ExecStatus, rc: i32) {
         let action = &order.action;
         let (node, rsc) = (
@@ -213,7 +214,7 @@ impl World {
     }
 }
 
-/// A node's entry once it has asked for leave.
+/// Returns the `node_state` of a node that has requested a shutdown.
 fn asks_for_leave(node: &str) -> Element {
     let text = format!(
         r#"<node_state id="{node}"><transient_attributes id="{node}"><instance_attributes id="a">
@@ -254,7 +255,7 @@ fn run(id: u32, task: &str, node: u32, inputs: &[u32]) -> Synapse {
 
 // rules/cluster §10.2
 #[test]
-fn a_graph_is_walked_in_its_order_and_the_policy_is_asked_again() {
+fn executes_graph_in_order_then_replans() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "stop", 1, &[]), run(2, "start", 2, &[1])]);
@@ -271,7 +272,7 @@ fn a_graph_is_walked_in_its_order_and_the_policy_is_asked_again() {
 }
 
 #[test]
-fn an_option_says_how_much_is_done_on_a_node_at_once() {
+fn node_action_limit_bounds_concurrency() {
     let mut w = World::new(&[("node-action-limit", "1")]);
     w.lead();
     w.plan(vec![run(1, "stop", 1, &[]), run(2, "start", 1, &[])]);
@@ -282,7 +283,7 @@ fn an_option_says_how_much_is_done_on_a_node_at_once() {
 }
 
 #[test]
-fn more_news_is_waited_for_where_an_option_asks_for_that() {
+fn transition_delay_batches_changes() {
     let mut w = World::new(&[("transition-delay", "5s")]);
     w.lead();
     assert!(w.asked.is_empty());
@@ -308,7 +309,7 @@ fn more_news_is_waited_for_where_an_option_asks_for_that() {
 }
 
 #[test]
-fn nothing_is_promoted_while_another_instance_is_being_looked_at() {
+fn promote_waits_for_probes_of_other_instances() {
     let mut w = World::new(&[]);
     w.lead();
     let mut probe = run(1, "monitor", 3, &[]);
@@ -320,7 +321,7 @@ fn nothing_is_promoted_while_another_instance_is_being_looked_at() {
     w.result(&order, 7);
     assert_eq!(w.orders.len(), 2);
     assert_eq!(w.orders[1].action.task, Verb::Promote);
-    // One that is found promoted is another story.
+    // If the probe finds a promoted instance, the promotion does not run.
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(2, "promote", 2, &[]), probe]);
@@ -330,7 +331,7 @@ fn nothing_is_promoted_while_another_instance_is_being_looked_at() {
 }
 
 #[test]
-fn a_failure_is_not_what_is_cancelled() {
+fn cancel_completes_despite_last_failure_entry() {
     let mut w = World::new(&[]);
     w.lead();
     let interval = || ("CRM_meta_interval".into(), "5000".into());
@@ -349,7 +350,7 @@ fn a_failure_is_not_what_is_cancelled() {
 }
 
 #[test]
-fn a_plan_of_pseudo_actions_alone_is_not_asked_for_again() {
+fn pseudo_only_graph_does_not_trigger_replan() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![synapse(0, ActionKind::Pseudo, "stopped", 1, &[])]);
@@ -357,7 +358,7 @@ fn a_plan_of_pseudo_actions_alone_is_not_asked_for_again() {
 }
 
 #[test]
-fn a_plan_that_comes_back_unchanged_has_to_wait() {
+fn repeated_identical_plan_backs_off() {
     let mut w = World::new(&[]);
     w.lead();
     for _ in 0..3 {
@@ -385,7 +386,7 @@ fn a_plan_that_comes_back_unchanged_has_to_wait() {
 }
 
 #[test]
-fn all_nodes_join_and_a_new_life_loses_its_history() {
+fn nodes_join_and_new_incarnation_clears_history() {
     let mut w = World::new(&[]);
     w.lead();
     for id in ["1", "2", "3"] {
@@ -409,7 +410,7 @@ fn all_nodes_join_and_a_new_life_loses_its_history() {
 }
 
 #[test]
-fn what_left_the_configuration_is_forgotten_and_no_agent_is_asked_to_delete() {
+fn delete_clears_orphan_history_without_running_agent() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "stop", 2, &[]), run(2, "delete", 2, &[1])]);
@@ -424,7 +425,7 @@ fn what_left_the_configuration_is_forgotten_and_no_agent_is_asked_to_delete() {
 }
 
 #[test]
-fn what_will_not_be_done_is_decided_anew() {
+fn rejected_command_triggers_replan() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[]), run(2, "start", 3, &[])]);
@@ -444,7 +445,7 @@ fn what_will_not_be_done_is_decided_anew() {
 }
 
 #[test]
-fn an_order_ends_with_the_life_of_its_node_though_nobody_missed_it() {
+fn new_incarnation_fails_in_flight_commands() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
@@ -453,7 +454,7 @@ fn an_order_ends_with_the_life_of_its_node_though_nobody_missed_it() {
     assert_eq!(w.asked.len(), questions + 1, "{:?}", w.said);
 }
 
-/// What the CIB says of the resource on a node.
+/// Whether the CIB has a pending operation for the resource on a node.
 fn pending_on(w: &World, node: &str) -> bool {
     let state = w
         .cib
@@ -464,7 +465,7 @@ fn pending_on(w: &World, node: &str) -> bool {
 }
 
 #[test]
-fn an_order_stays_out_while_its_node_may_still_be_heard_again() {
+fn command_stays_in_flight_until_lease_expires() {
     let mut w = World::new(&[("stonith-enabled", "false")]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
@@ -482,7 +483,7 @@ fn an_order_stays_out_while_its_node_may_still_be_heard_again() {
 }
 
 #[test]
-fn what_a_silent_node_may_be_starting_is_recorded_before_it_is_fenced() {
+fn start_on_unresponsive_node_is_recorded_as_pending_before_fencing() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[]), run(2, "stop", 3, &[])]);
@@ -500,7 +501,7 @@ fn what_a_silent_node_may_be_starting_is_recorded_before_it_is_fenced() {
 }
 
 #[test]
-fn a_node_accounts_for_what_a_coordinator_before_left_under_way() {
+fn new_coordinator_queries_pending_operations() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
@@ -514,7 +515,7 @@ fn a_node_accounts_for_what_a_coordinator_before_left_under_way() {
 }
 
 #[test]
-fn who_missed_changes_asks_what_became_of_its_orders_and_gives_none_up() {
+fn missed_changes_query_in_flight_commands_without_abandoning_them() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
@@ -528,7 +529,7 @@ fn who_missed_changes_asks_what_became_of_its_orders_and_gives_none_up() {
 }
 
 #[test]
-fn a_failed_start_is_fatal_and_stops_what_waits_for_it() {
+fn failed_start_is_fatal_and_blocks_dependents() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[]), run(2, "monitor", 2, &[1])]);
@@ -545,7 +546,7 @@ fn a_failed_start_is_fatal_and_stops_what_waits_for_it() {
 }
 
 #[test]
-fn counts_add_up() {
+fn fail_counts_accumulate() {
     let mut w = World::new(&[]);
     w.lead();
     let mut promote = run(1, "promote", 2, &[]);
@@ -562,7 +563,7 @@ fn counts_add_up() {
 }
 
 #[test]
-fn with_fencing_a_silent_node_is_lost_at_once_and_recovered_after_the_proof() {
+fn unresponsive_node_is_lost_immediately_and_recovered_after_fencing() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
@@ -584,10 +585,10 @@ fn with_fencing_a_silent_node_is_lost_at_once_and_recovered_after_the_proof() {
     assert_eq!(w.orders.len(), 1);
 }
 
-/// Else the next plan would want it again, and restart what requires it.
+/// Otherwise the next plan would unfence the node again and restart the resources that require it.
 // rules/cluster §12.1
 #[test]
-fn that_a_node_is_unfenced_is_remembered() {
+fn unfencing_is_recorded() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     let mut on = synapse(1, ActionKind::Cluster, "stonith", 2, &[]);
@@ -610,7 +611,7 @@ fn that_a_node_is_unfenced_is_remembered() {
 }
 
 #[test]
-fn a_failed_fencing_starts_nothing_and_is_tried_again() {
+fn failed_fencing_blocks_recovery_and_is_retried() {
     let mut w = World::new(&[("stonith-max-attempts", "2")]);
     w.lead();
     w.plan(vec![]);
@@ -636,7 +637,7 @@ fn a_failed_fencing_starts_nothing_and_is_tried_again() {
 }
 
 #[test]
-fn without_fencing_a_silent_node_is_lost_only_when_its_lease_has_run_out() {
+fn without_fencing_node_is_lost_only_after_lease_expiry() {
     let mut w = World::new(&[("stonith-enabled", "false")]);
     w.lead();
     w.plan(vec![]);
@@ -646,9 +647,9 @@ fn without_fencing_a_silent_node_is_lost_only_when_its_lease_has_run_out() {
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
 }
 
-/// A frozen node does not read that the policy is another one now.
+/// A frozen node does not see that `no-quorum-policy` has changed.
 #[test]
-fn a_lease_proves_nothing_of_a_node_that_did_not_promise_to_let_go() {
+fn lease_expiry_is_no_proof_unless_node_promised_to_stop() {
     let pledge = |lets_go, watchdog_ms| {
         let pledge = Pledge {
             lets_go,
@@ -665,7 +666,7 @@ fn a_lease_proves_nothing_of_a_node_that_did_not_promise_to_let_go() {
     w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
     w.step(Event::Peer(NodeId(2), Peer::Expired));
     assert_ne!(w.state("2", "in_ccm").as_deref(), Some("0"));
-    // The next leader goes by what this one wrote.
+    // The next leader uses the recorded policy.
     w.step(Event::Authority(Authority::None, w.cib.clone()));
     w.lead();
     w.step(Event::Peer(NodeId(2), Peer::Expired));
@@ -678,9 +679,9 @@ fn a_lease_proves_nothing_of_a_node_that_did_not_promise_to_let_go() {
     assert_eq!(w.state("2", "proof").as_deref(), Some("watchdog"));
 }
 
-/// What a node said last counts while it is lost, and nothing of it once its daemon was started anew.
+/// The last reported disks apply while the node is lost, but not after its daemon restarts.
 #[test]
-fn a_node_obeys_its_slot_for_the_life_that_said_so() {
+fn sbd_disks_apply_only_to_reporting_incarnation() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
@@ -703,14 +704,14 @@ fn a_node_obeys_its_slot_for_the_life_that_said_so() {
     w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
     assert_eq!(obeyed(&w), Some((life, disks)));
-    // An older release writes the new life, and nothing of disks.
+    // An older release updates the incarnation but not the disks.
     let mut state = join::state_of(&w.cib, NodeId(2)).expect("there").clone();
     state.set("incarnation", "99");
     assert_eq!(join::obeyed(&state), Some((99, Disks::NONE)));
 }
 
 #[test]
-fn the_option_says_whether_there_are_watchdogs() {
+fn have_watchdog_follows_node_reports() {
     let mut w = World::new(&[("have-watchdog", "true")]);
     let said = |w: &World| {
         let options = w.cib.section("crm_config").expect("there are options");
@@ -741,7 +742,7 @@ fn the_option_says_whether_there_are_watchdogs() {
 }
 
 #[test]
-fn a_person_who_vouches_for_a_death_is_a_proof() {
+fn manual_fencing_confirmation_is_proof() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
@@ -762,7 +763,7 @@ fn a_person_who_vouches_for_a_death_is_a_proof() {
 }
 
 #[test]
-fn a_node_that_goes_on_without_quorum_is_never_called_lost_without_fencing() {
+fn node_that_ignores_quorum_is_never_lost_without_fencing() {
     let mut w = World::new(&[("stonith-enabled", "false"), ("no-quorum-policy", "ignore")]);
     w.lead();
     w.plan(vec![]);
@@ -772,7 +773,7 @@ fn a_node_that_goes_on_without_quorum_is_never_called_lost_without_fencing() {
 
 // rules/cluster §8.4
 #[test]
-fn orders_to_a_lost_node_end_with_it() {
+fn node_loss_fails_in_flight_commands() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
@@ -783,7 +784,7 @@ fn orders_to_a_lost_node_end_with_it() {
 
 // rules/cluster §10, §10.1
 #[test]
-fn a_change_of_the_configuration_begins_nothing_more() {
+fn configuration_change_aborts_pending_actions() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "stop", 1, &[]), run(2, "start", 2, &[1])]);
@@ -802,7 +803,7 @@ fn a_change_of_the_configuration_begins_nothing_more() {
 
 // rules/cluster §9.3
 #[test]
-fn an_action_without_an_answer_is_recorded_as_timed_out() {
+fn overdue_action_is_recorded_as_timed_out() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
@@ -815,7 +816,7 @@ fn an_action_without_an_answer_is_recorded_as_timed_out() {
 }
 
 #[test]
-fn authority_lost_is_everything_forgotten() {
+fn losing_authority_discards_transition() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "stop", 1, &[]), run(2, "start", 2, &[1])]);
@@ -826,7 +827,7 @@ fn authority_lost_is_everything_forgotten() {
 }
 
 #[test]
-fn alone_a_node_orders_itself_only_and_fences_nobody() {
+fn without_quorum_only_local_actions_run_and_no_fencing() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![]);
@@ -849,7 +850,7 @@ fn alone_a_node_orders_itself_only_and_fences_nobody() {
 
 // rules/cluster §12.3
 #[test]
-fn a_coordinator_that_leaves_does_so_last() {
+fn coordinator_shuts_down_last() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![]);
@@ -865,7 +866,7 @@ fn a_coordinator_that_leaves_does_so_last() {
 }
 
 #[test]
-fn what_waits_for_something_outside_the_graph_ends_the_transition_quietly() {
+fn unsatisfiable_input_ends_transition_without_replan() {
     let mut w = World::new(&[]);
     w.lead();
     let questions = w.asked.len();

@@ -1,4 +1,5 @@
-//! By which right, and for which life of a node, something is ordered: told in the order in which it was decided.
+//! Tests that effects identify, in decision order, the authority and the target incarnation of each
+//! command.
 
 use super::*;
 use crate::cib::status::node_state::Membership;
@@ -10,7 +11,7 @@ fn effects(machine: &mut Machine, event: Event) -> Vec<Effect> {
 }
 
 #[test]
-fn an_order_is_for_the_life_that_was_known_when_it_was_decided() {
+fn command_targets_incarnation_known_at_decision_time() {
     let mut w = World::new(&[]);
     w.lead();
     let peer = |peer| Event::Peer(NodeId(2), peer);
@@ -39,7 +40,7 @@ fn an_order_is_for_the_life_that_was_known_when_it_was_decided() {
 }
 
 #[test]
-fn every_word_about_its_authority_is_answered_before_anything_is_decided() {
+fn authority_event_is_acknowledged_before_other_effects() {
     let mut w = World::new(&[]);
     w.lead();
     for authority in [
@@ -55,9 +56,10 @@ fn every_word_about_its_authority_is_answered_before_anything_is_decided() {
     }
 }
 
-/// What was known of h3 in an earlier term says nothing of it now: it may have come back, and run what was recovered since.
+/// The state of h3 in an earlier term says nothing about it now: it may have rejoined and be
+/// running recovered resources.
 #[test]
-fn who_leads_again_after_it_was_alone_knows_nothing_of_the_others() {
+fn regaining_leadership_discards_peer_states() {
     let mut w = World::new(&[("stonith-enabled", "false")]);
     w.lead();
     w.step(Event::Peer(NodeId(3), Peer::Silent { heard: true }));
@@ -66,7 +68,7 @@ fn who_leads_again_after_it_was_alone_knows_nothing_of_the_others() {
     w.step(Event::Authority(Authority::Alone(Term(3)), w.cib.clone()));
     w.plan(vec![]);
     let joined = Membership::joined(30).command(&Place::new("3", NodeName::from("h3")), 5);
-    w.write(&joined); // by another coordinator meanwhile
+    w.write(&joined); // written by another coordinator meanwhile
     let questions = w.asked.len();
     w.step(Event::Authority(Authority::Leader(Term(5)), w.cib.clone()));
     for id in [1, 2] {
@@ -90,9 +92,9 @@ fn who_leads_again_after_it_was_alone_knows_nothing_of_the_others() {
     assert_eq!(w.asked.len(), questions + 1);
 }
 
-/// A node that is alone has little time for its stops, and may have a thousand probes to run.
+/// A node without quorum has little time for its stops, and may have a thousand probes to run.
 #[test]
-fn what_is_stopped_has_its_turn_before_what_is_looked_at() {
+fn stops_are_dispatched_before_probes() {
     let mut w = World::new(&[]);
     w.lead();
     w.step(Event::Authority(Authority::Alone(Term(1)), w.cib.clone()));

@@ -1,8 +1,8 @@
-//! What is still under way by the word of a coordinator before, and what waits for it.
+//! Tests for actions that wait for in-flight operations of a previous coordinator.
 
 use super::*;
 
-/// `vip` and `web`, which is ordered after it; this node coordinates.
+/// Returns a cluster led by this node, with `web` ordered after `vip`.
 fn vip_then_web() -> World {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     let read = |text: &str| crate::xml::parse(text, &crate::xml::Limits::CIB).expect("XML");
@@ -17,7 +17,7 @@ fn vip_then_web() -> World {
 }
 
 impl World {
-    /// Somebody else coordinated meanwhile, and left this under way.
+    /// Regains leadership after another coordinator left this operation pending.
     fn leads_again_while(&mut self, going: &Order) {
         self.step(Event::Authority(Authority::None, self.cib.clone()));
         self.reported(going, ExecStatus::Pending, 193);
@@ -29,7 +29,7 @@ impl World {
         }
     }
 
-    /// Which resources have something ordered, beginning with the order of this number.
+    /// Returns the resources of all commands from this index on.
     fn ordered_from(&self, first: usize) -> Vec<String> {
         let all = self.orders[first..].iter();
         all.map(|order| {
@@ -53,7 +53,7 @@ fn start(id: u32, rsc: &str) -> Synapse {
 }
 
 #[test]
-fn what_is_ordered_after_a_stop_of_a_coordinator_before_waits_for_its_result() {
+fn dependent_waits_for_stop_of_previous_coordinator() {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 1, &[])]);
     let up = Arc::clone(&w.orders[0]);
@@ -72,7 +72,7 @@ fn what_is_ordered_after_a_stop_of_a_coordinator_before_waits_for_its_result() {
     assert_eq!(w.ordered_from(2), ["other", "web"]);
 }
 
-/// `vip` is being started on h2 by the word of a coordinator before, and `web` wants to follow it.
+/// A previous coordinator's start of `vip` is pending on h2, and the plan starts `web`.
 fn start_under_way() -> (World, Arc<Order>) {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
@@ -90,7 +90,7 @@ fn start_under_way() -> (World, Arc<Order>) {
 }
 
 #[test]
-fn what_is_ordered_after_a_start_of_a_coordinator_before_waits_for_its_result() {
+fn dependent_waits_for_start_of_previous_coordinator() {
     let (mut w, up) = start_under_way();
     let questions = w.asked.len();
     w.result(&up, 0);
@@ -100,7 +100,7 @@ fn what_is_ordered_after_a_start_of_a_coordinator_before_waits_for_its_result() 
 }
 
 #[test]
-fn what_is_ordered_after_a_start_that_never_began_waits_until_that_is_known() {
+fn dependent_waits_until_pending_start_is_withdrawn() {
     let (mut w, up) = start_under_way();
     let questions = w.asked.len();
     let op = OpKey::new("vip", "start", 0);
@@ -112,18 +112,18 @@ fn what_is_ordered_after_a_start_that_never_began_waits_until_that_is_known() {
 }
 
 #[test]
-fn what_was_looked_at_since_is_waited_for_no_longer() {
+fn later_probe_result_ends_the_wait() {
     let (mut w, up) = start_under_way();
     let mut probe = (*up).clone();
     probe.action.task = Task::Resource(Verb::Monitor);
     probe.key.target_rc = 7;
-    w.result(&probe, 7); // of several changes only the outcome is seen
+    w.result(&probe, 7); // only the net result of several changes is visible
     w.plan(vec![start(1, "web")]);
     assert_eq!(w.ordered_from(1), ["other", "web"]);
 }
 
 #[test]
-fn a_node_is_asked_of_what_is_recorded_there_by_somebody_else() {
+fn node_is_queried_about_foreign_pending_entry() {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
     let mut foreign = (*w.orders[0]).clone();
@@ -135,7 +135,7 @@ fn a_node_is_asked_of_what_is_recorded_there_by_somebody_else() {
 }
 
 #[test]
-fn a_stop_on_a_remote_node_is_waited_for_while_somebody_is_connected_to_it() {
+fn stop_on_remote_node_is_awaited_only_while_connected() {
     let mut w = vip_then_web();
     w.plan(vec![remote::run_on_remote(1, "stop")]);
     let stop = Arc::clone(&w.orders[0]);
@@ -156,13 +156,13 @@ fn a_stop_on_a_remote_node_is_waited_for_while_somebody_is_connected_to_it() {
 }
 
 #[test]
-fn what_is_ordered_after_a_start_that_was_given_up_waits_for_it() {
+fn dependent_waits_for_abandoned_start() {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
     let up = Arc::clone(&w.orders[0]);
     w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
     w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 20 }));
-    w.plan(vec![]); // asked for before it was heard again
+    w.plan(vec![]); // requested before the node responded again
     w.plan(vec![start(1, "web"), start(2, "other")]);
     assert_eq!(w.ordered_from(1), ["other"]);
     w.result(&up, 0);
@@ -172,7 +172,8 @@ fn what_is_ordered_after_a_start_that_was_given_up_waits_for_it() {
     assert_eq!(w.ordered_from(1), ["other", "web"]);
 }
 
-/// `vip` runs on h2; while its stop is out h2 is not heard for a moment, and the policy leaves `vip` where it is.
+/// h2 is briefly unresponsive while a stop of `vip` is in flight there, and the next plan leaves
+/// `vip` on h2.
 fn stop_given_up() -> (World, Arc<Order>) {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
@@ -182,14 +183,14 @@ fn stop_given_up() -> (World, Arc<Order>) {
     let stop = Arc::clone(&w.orders[1]);
     w.step(Event::Peer(NodeId(2), Peer::Silent { heard: true }));
     w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 20 }));
-    w.plan(vec![]); // asked for before it was heard again
+    w.plan(vec![]); // requested before the node responded again
     w.plan(vec![start(1, "web"), start(2, "other")]);
     assert_eq!(w.ordered_from(2), ["other"]);
     (w, stop)
 }
 
 #[test]
-fn a_stop_that_was_given_up_is_waited_for_when_its_node_is_heard_again() {
+fn abandoned_stop_is_awaited_when_node_responds_again() {
     let (mut w, stop) = stop_given_up();
     let op = OpKey::new("vip", "stop", 0);
     assert_eq!(w.told, [(NodeId(2), Deed::Account(op))]);
@@ -203,7 +204,7 @@ fn a_stop_that_was_given_up_is_waited_for_when_its_node_is_heard_again() {
 }
 
 #[test]
-fn a_stop_that_was_given_up_and_never_arrived_holds_nothing() {
+fn undelivered_abandoned_stop_blocks_nothing() {
     let (mut w, stop) = stop_given_up();
     w.step(Event::NotDone {
         key: stop.key.clone(),

@@ -1,9 +1,9 @@
-//! What is over when a node has been fenced: lives, and their last words.
+//! Tests for fenced incarnations and their delayed heartbeats.
 
 use super::*;
 
 #[test]
-fn a_shot_says_nothing_of_a_life_that_began_after_it() {
+fn fencing_does_not_apply_to_later_incarnation() {
     let (mut w, key) = World::shooting_h2();
     w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 21 }));
     let questions = w.asked.len();
@@ -18,7 +18,7 @@ fn a_shot_says_nothing_of_a_life_that_began_after_it() {
 }
 
 #[test]
-fn last_words_count_for_nothing_before_the_death_is_recorded() {
+fn delayed_heartbeats_are_ignored_before_fencing_is_recorded() {
     let (mut w, key) = World::shooting_h2();
     w.slow = Some(Vec::new());
     w.step(Event::Fenced {
@@ -29,13 +29,13 @@ fn last_words_count_for_nothing_before_the_death_is_recorded() {
     w.commit_slow();
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
     assert_eq!(w.state("2", "expected").as_deref(), Some("down"));
-    // A new life is another matter.
+    // A new incarnation may join.
     w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 30 }));
     assert_eq!(w.state("2", "expected").as_deref(), Some("member"));
 }
 
 #[test]
-fn a_new_leader_grants_nothing_to_a_life_that_was_fenced_before_it_led() {
+fn new_leader_denies_lease_to_previously_fenced_incarnation() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
@@ -51,7 +51,7 @@ fn a_new_leader_grants_nothing_to_a_life_that_was_fenced_before_it_led() {
 }
 
 #[test]
-fn a_coordinator_for_whose_death_somebody_vouched_lets_go() {
+fn coordinator_confirmed_as_fenced_loses_its_lease() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
@@ -70,7 +70,7 @@ fn a_coordinator_for_whose_death_somebody_vouched_lets_go() {
 }
 
 #[test]
-fn a_shot_ends_a_life_that_was_heard_before_it_and_not_recorded() {
+fn fencing_covers_seen_but_unrecorded_incarnation() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
@@ -88,12 +88,12 @@ fn a_shot_ends_a_life_that_was_heard_before_it_and_not_recorded() {
     });
     assert_eq!(w.state("2", "fenced-incarnation").as_deref(), Some("21"));
     assert_eq!(w.condemned, [(NodeId(2), 21)]);
-    // Its last words make it no member, so nobody fences it again.
+    // Its delayed heartbeats do not make it a member, so it is not fenced again.
     w.step(Event::Peer(NodeId(2), Peer::Alive { incarnation: 21 }));
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
 }
 
-/// Whether the policy would have this node fenced.
+/// Whether the policy engine would fence this node.
 fn is_unclean(w: &World, name: &str) -> bool {
     let input = crate::policy::Input::at(1_700_000_000);
     let facts = crate::policy::schedule(w.cib.root(), &input).facts;
@@ -101,7 +101,7 @@ fn is_unclean(w: &World, name: &str) -> bool {
     facts.nodes[node].unclean
 }
 
-/// h4 has just joined a cluster with fencing, and its daemon was not started yet.
+/// h4 has just joined a cluster with fencing, and its daemon has not started yet.
 fn h4_joins() -> World {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
@@ -116,7 +116,7 @@ fn four() -> Vec<(NodeId, NodeName)> {
     (1..).map(NodeId).zip(names).collect()
 }
 
-/// Another leader, who hears everybody but h4.
+/// Starts a new term in which all nodes but h4 respond.
 fn new_leader(w: &mut World) {
     w.step(Event::Authority(Authority::None, w.cib.clone()));
     w.step(Event::Authority(Authority::Leader(Term(4)), w.cib.clone()));
@@ -130,7 +130,7 @@ fn new_leader(w: &mut World) {
 }
 
 #[test]
-fn a_machine_that_has_only_just_joined_is_not_fenced() {
+fn newly_added_node_is_not_fenced() {
     let mut w = h4_joins();
     assert!(!is_unclean(&w, "h4"));
     assert!(!w.machine.someone_is_late(), "nobody waits for it");
@@ -141,7 +141,7 @@ fn a_machine_that_has_only_just_joined_is_not_fenced() {
 }
 
 #[test]
-fn a_machine_that_was_up_once_and_is_silent_is_fenced() {
+fn unresponsive_node_that_was_once_up_is_fenced() {
     let mut w = h4_joins();
     w.step(Event::Peer(NodeId(4), Peer::Alive { incarnation: 40 }));
     assert_eq!(w.state("4", "expected").as_deref(), Some("member"));
@@ -154,7 +154,7 @@ fn a_machine_that_was_up_once_and_is_silent_is_fenced() {
 }
 
 #[test]
-fn whoever_did_not_see_a_machine_join_does_not_know_that_it_never_ran() {
+fn unseen_node_is_unclean_if_leader_missed_its_join() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.step(Event::Authority(Authority::None, w.cib.clone()));
@@ -164,7 +164,7 @@ fn whoever_did_not_see_a_machine_join_does_not_know_that_it_never_ran() {
 }
 
 #[test]
-fn a_member_that_is_there_gets_the_entry_that_somebody_took_from_it() {
+fn deleted_node_element_of_live_member_is_restored() {
     let mut w = World::new(&[]);
     w.lead();
     let node = |w: &World, id: &str| {
@@ -177,7 +177,7 @@ fn a_member_that_is_there_gets_the_entry_that_somebody_took_from_it() {
     assert_eq!((node(&w, "2"), own.is_some()), (own, true));
     w.write(&Command::modify("nodes", entry("3").with("type", "normal")));
     assert!(node(&w, "3").is_some_and(|it| it.contains("type=\"member\"")));
-    // One that is not there may lose it until it is back.
+    // An offline node's element is not restored until the node returns.
     w.step(Event::Peer(NodeId(2), Peer::Expired));
     w.write(&Command::delete("nodes", entry("2")));
     assert_eq!(node(&w, "2"), None);
@@ -186,7 +186,7 @@ fn a_member_that_is_there_gets_the_entry_that_somebody_took_from_it() {
 }
 
 #[test]
-fn a_document_from_elsewhere_takes_no_quorum_away() {
+fn quorum_and_dc_are_restored_after_overwrite() {
     let mut w = World::new(&[]);
     w.lead();
     let other = Element::new("cib")
@@ -199,7 +199,7 @@ fn a_document_from_elsewhere_takes_no_quorum_away() {
 }
 
 #[test]
-fn a_node_that_is_back_is_not_leaving() {
+fn rejoined_node_is_not_marked_as_shutting_down() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![]);
@@ -208,14 +208,14 @@ fn a_node_that_is_back_is_not_leaving() {
         w.write(&Command::modify("status", state));
         w.state("2", "expected")
     };
-    // The order to leave was for the life before this one, and was written late.
+    // The shutdown was for the previous incarnation, and its write arrived late.
     let late = Element::new("node_state").with("id", "2");
     assert_eq!(leaves(&mut w, late).as_deref(), Some("member"));
     assert_eq!(leaves(&mut w, asks_for_leave("2")).as_deref(), Some("down"));
 }
 
 #[test]
-fn what_is_to_be_forgotten_is_asked_of_no_agent() {
+fn delete_action_runs_no_agent() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "stop", 2, &[])]);

@@ -1,8 +1,8 @@
-//! Remote nodes: what is ordered through a connection, what is lost with it, and what is known of a node that is fenced.
+//! Tests for remote nodes: commands sent over a connection, connection loss, and fencing.
 
 use super::*;
 
-/// The same on remote node `r`, whose connection h2 holds.
+/// Like `run`, on remote node `r`, whose connection host is h2.
 pub(super) fn run_on_remote(id: u32, task: &str) -> Synapse {
     let mut synapse = run(id, task, 2, &[]);
     synapse.action.router = synapse.action.node.take().map(|node| node.name);
@@ -13,7 +13,7 @@ pub(super) fn run_on_remote(id: u32, task: &str) -> Synapse {
     synapse
 }
 
-/// The connection to `r`, as h2 sees it.
+/// The recurring monitor of the connection to `r`, on h2.
 fn watched(id: u32) -> Synapse {
     let mut synapse = run(id, "monitor", 2, &[]);
     let attributes = &mut synapse.action.attributes;
@@ -26,7 +26,7 @@ fn watched(id: u32) -> Synapse {
 }
 
 #[test]
-fn what_is_ordered_on_a_remote_node_ends_with_its_connection() {
+fn connection_loss_fails_commands_on_remote_node() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![watched(1), run_on_remote(2, "start")]);
@@ -35,10 +35,10 @@ fn what_is_ordered_on_a_remote_node_ends_with_its_connection() {
     w.result(&connection, 0);
     assert_eq!(w.machine.picture().in_flight, ["vip_start_0 on r"]);
     let questions = w.asked.len();
-    // Reported anew, because it changed.
+    // Reported again because the result changed.
     w.result(&connection, 1);
     assert_eq!(w.asked.len(), questions + 1);
-    // It may have begun there.
+    // The start may have begun on the remote node.
     let state = w
         .cib
         .status()
@@ -49,7 +49,7 @@ fn what_is_ordered_on_a_remote_node_ends_with_its_connection() {
 }
 
 #[test]
-fn an_order_for_a_remote_node_is_accounted_for_over_its_connection() {
+fn remote_command_is_queried_over_its_connection() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run_on_remote(1, "start")]);
@@ -60,7 +60,7 @@ fn an_order_for_a_remote_node_is_accounted_for_over_its_connection() {
 }
 
 #[test]
-fn a_fenced_remote_node_is_marked_and_forgotten() {
+fn fenced_remote_node_is_marked_and_its_history_cleared() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run_on_remote(1, "start")]);
@@ -83,7 +83,7 @@ fn a_fenced_remote_node_is_marked_and_forgotten() {
 }
 
 #[test]
-fn a_guest_ends_with_its_host_and_runs_nothing_any_more() {
+fn guest_goes_down_with_its_container() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run_on_remote(1, "start")]);
@@ -106,7 +106,7 @@ fn a_guest_ends_with_its_host_and_runs_nothing_any_more() {
 }
 
 #[test]
-fn maintenance_of_a_remote_node_is_written_down() {
+fn remote_node_maintenance_is_recorded() {
     let mut w = World::new(&[]);
     w.lead();
     let mut pseudo = synapse(1, ActionKind::Pseudo, "maintenance_nodes", 1, &[]);
@@ -122,7 +122,7 @@ fn maintenance_of_a_remote_node_is_written_down() {
 }
 
 #[test]
-fn what_an_unreachable_remote_node_runs_is_started_nowhere_else() {
+fn resource_on_unreachable_remote_node_is_not_started_elsewhere() {
     let mut w = World::new(&[("stonith-enabled", "false")]);
     let mut connection = Element::new("primitive")
         .with("id", "r")
@@ -149,7 +149,7 @@ fn what_an_unreachable_remote_node_runs_is_started_nowhere_else() {
         "the policy would say the same again"
     );
     assert!(w.said.iter().any(|text| text.contains("remote node r")));
-    // A person says that it is off.
+    // An operator confirms that the node is off.
     w.step(Event::FencedOutside {
         target: "r".into(),
         by: "a person".into(),

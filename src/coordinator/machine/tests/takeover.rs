@@ -1,4 +1,4 @@
-//! The ownership check, its releases, and what a node's way of starting means.
+//! Tests for the ownership check, ownership releases, and joins after a reload or reboot.
 
 use super::*;
 use crate::coordinator::ownership::{self, OnLoss, Undertaking};
@@ -36,7 +36,7 @@ impl World {
         }
     }
 
-    /// h2 is past its lease, and the policy starts `vip` on h3.
+    /// Expires the lease of h2 and plans a start of `vip` on h3.
     fn recover(&mut self) {
         self.step(Event::Peer(H2, Peer::Expired));
         self.plan(vec![run(1, "start", 3, &[])]);
@@ -74,7 +74,7 @@ fn a_start_waits_for_the_stop_budget_of_a_lost_node() {
 }
 
 #[test]
-fn what_is_kept_or_failed_to_stop_is_blocked_until_an_operator_confirms() {
+fn kept_or_unstoppable_resource_is_blocked_until_operator_confirms() {
     let kept = Undertaking {
         on_loss: OnLoss::Keep,
         ..STOPS
@@ -156,7 +156,7 @@ fn a_suspected_node_is_not_fenced_and_fencing_is_withdrawn_when_it_responds() {
 }
 
 #[test]
-fn a_reload_keeps_transient_attributes_and_a_reboot_ends_them_and_all_claims() {
+fn reload_keeps_transient_attributes_and_reboot_clears_them_and_ownership() {
     let mut w = owned("false", STOPS);
     let place = Place::new(2, "h2");
     w.write(&crate::cib::status::attribute::set(
@@ -175,7 +175,7 @@ fn a_reload_keeps_transient_attributes_and_a_reboot_ends_them_and_all_claims() {
 }
 
 #[test]
-fn tickets_end_only_when_no_member_has_stayed_up() {
+fn tickets_are_dropped_only_when_no_member_stayed_up() {
     for (resumed, is_kept) in [(true, true), (false, false)] {
         let mut w = owned("false", STOPS);
         let ticket = Element::new("ticket_state")
