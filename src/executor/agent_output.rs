@@ -1,5 +1,6 @@
-//! What agents printed before they failed. The CIB has room for a reason, not for a page; so the node that ran an agent logs its
-//! last words, keeps those of the newest failures, and tells them to who asks.
+//! Output of failed agents. The CIB stores only a short exit reason, so the node that ran an agent
+//! logs the last lines of its output, keeps them for the most recent failures, and returns them on
+//! request.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Mutex;
@@ -10,40 +11,41 @@ use super::types::Execution;
 use crate::process::{Captured, Ended, How};
 use crate::terms::{ExecStatus, OcfExit, RscId};
 
-/// The name of the question, between nodes and from tools: a list of resources, answered by a list of [`Words`].
+/// Name of the query used by nodes and tools. It takes a list of resources and returns a list of
+/// [`Words`].
 pub const SAID: &str = "said";
 
-/// Lines of one run.
+/// Maximum number of lines kept per run.
 const LINES: usize = 20;
-/// Characters of a line; what is longer ends in dots.
+/// Maximum number of characters per line. Longer lines are truncated with an ellipsis.
 const LINE: usize = 300;
-/// Failures that are kept, of all resources together.
+/// Maximum number of failures kept across all resources.
 const FAILURES: usize = 64;
 
-/// What stands in place of secrets.
+/// Replacement text for secrets.
 const MASK: &str = "******";
 
-/// The last words of one run that failed.
+/// The last output lines of a failed run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Words {
-    /// The node that ran it.
+    /// The node that ran the agent.
     pub node: String,
-    /// The resource, as the history has it.
+    /// The resource id used in the history.
     pub rsc: String,
-    /// What was run, as `RESOURCE_TASK_INTERVAL`.
+    /// The operation, as `RESOURCE_TASK_INTERVAL`.
     pub op: String,
-    /// How it ended.
+    /// Description of the result.
     pub how: String,
-    /// Seconds since 1970 when it was over.
+    /// Completion time, as Unix time in seconds.
     pub at_s: i64,
-    /// What it printed, without control characters; the last lines of it.
+    /// The last lines of output, without control characters.
     pub lines: Vec<String>,
 }
 
-/// All that one run printed, as far as it is kept.
+/// The captured output of one run.
 #[derive(Debug, Default)]
 pub struct Heard {
-    /// The last words, if it failed.
+    /// The last lines of output, if the run failed.
     pub(super) last: Vec<String>,
     out: Captured,
     errors: Captured,
@@ -64,12 +66,12 @@ impl Heard {
         }
     }
 
-    /// What it wrote to standard output, without secrets.
+    /// Returns standard output with secrets masked.
     pub fn out(&self) -> String {
         masked(&self.out, &self.secrets)
     }
 
-    /// The same of standard error.
+    /// Returns standard error with secrets masked.
     pub fn errors(&self) -> String {
         masked(&self.errors, &self.secrets)
     }
@@ -80,29 +82,29 @@ fn masked(stream: &Captured, secrets: &[String]) -> String {
     secrets.iter().fold(stream.text(), mask)
 }
 
-/// What is kept.
+/// Stores the output of recent failures.
 #[derive(Debug, Default)]
 pub struct Said(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// Of runs whose result has not been judged yet; a resource has one at a time.
+    /// Output of runs whose result has not been evaluated yet, at most one per resource.
     fresh: BTreeMap<RscId, Vec<String>>,
     failures: VecDeque<Words>,
 }
 
 impl Said {
-    /// An agent has ended and printed this.
+    /// Stores the output of an agent that has exited.
     pub(super) fn heard(&self, rsc: RscId, lines: Vec<String>) {
         let mut inner = self.0.lock().expect("no panic while held");
         inner.fresh.insert(rsc, lines);
     }
 
-    /// The result of a run is known. Returns what is to be said of one that failed.
+    /// Evaluates a run's result and returns a failure report if it failed.
     pub(super) fn judged(&self, result: &Execution, now_s: i64) -> Option<Words> {
         let mut inner = self.0.lock().expect("no panic while held");
         let lines = inner.fresh.remove(&result.op.rsc).unwrap_or_default();
-        // A probe finds out what is so: that it runs, or that this machine has not what it needs.
+        // A probe that finds the resource running or not installed has not failed.
         let found = matches!(
             result.rc,
             OcfExit::OK | OcfExit::PROMOTED | OcfExit::NOT_INSTALLED
@@ -127,7 +129,7 @@ impl Said {
             lines,
         };
         if !words.lines.is_empty() {
-            // A monitor that goes on failing says the same again and again.
+            // A monitor that keeps failing repeats the same output.
             inner.failures.retain(|older| older.op != words.op);
             inner.failures.push_back(words.clone());
             if inner.failures.len() > FAILURES {
@@ -137,7 +139,7 @@ impl Said {
         Some(words)
     }
 
-    /// Of these resources, the oldest first.
+    /// Returns the failures of these resources, oldest first.
     pub fn of(&self, rscs: &[String]) -> Vec<Words> {
         let inner = self.0.lock().expect("no panic while held");
         let own = inner
@@ -148,8 +150,8 @@ impl Said {
     }
 }
 
-/// The last lines that a program wrote, errors last, with nothing in them that a terminal would obey, and without these
-/// secrets.
+/// Returns the last lines of a process's output, standard error last, with terminal control
+/// sequences removed and these secrets masked.
 pub(super) fn last_words(ended: &Ended, secrets: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for stream in [&ended.stdout, &ended.stderr] {
@@ -176,7 +178,8 @@ pub(super) fn log_lines(ended: &Ended, secrets: &[String], is_monitor: bool) -> 
     lines.split_off(lines.len().saturating_sub(LINES))
 }
 
-/// Values that must not be printed: those that came from files which only root may read, and those with such names.
+/// Returns the values to mask: those loaded from root-only secret files, and those whose parameter
+/// name suggests a secret.
 pub(super) fn secrets(given: &[(String, String)], resolved: &[(String, String)]) -> Vec<String> {
     const NAMES: [&str; 4] = ["passw", "secret", "token", "community"];
     let is_secret = |name: &str, value: &str| {
@@ -190,15 +193,15 @@ pub(super) fn secrets(given: &[(String, String)], resolved: &[(String, String)])
     found.map(|(_, value)| value.clone()).collect()
 }
 
-/// One line that can do nothing to a terminal or a log: sequences that colour or move are left out, everything else that is not
-/// printed too, and what turns the direction of writing.
+/// Sanitizes a line for terminals and logs by removing ANSI escape sequences, other control
+/// characters and bidirectional formatting characters.
 fn harmless(line: &str) -> String {
     let mut out = String::new();
     let mut count = 0;
     let mut chars = line.trim_end().chars().peekable();
     while let Some(c) = chars.next() {
         if c == '\u{1b}' && chars.next_if_eq(&'[').is_some() {
-            // Its parameters, up to the letter that ends it.
+            // Skip the sequence's parameters and its final byte.
             while chars.next_if(|c| matches!(c, ' '..='?')).is_some() {}
             chars.next_if(|c| matches!(c, '@'..='~'));
             continue;
@@ -236,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_that_a_terminal_obeys_is_left_and_long_output_is_cut() {
+    fn strips_control_sequences_and_truncates_long_output() {
         let said = last_words(
             &ended(
                 "starting\r\n",
@@ -263,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_not_repeated() {
+    fn secrets_are_masked() {
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let given = [
             pair("key", "lrm://"),

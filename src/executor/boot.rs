@@ -1,15 +1,18 @@
-//! Agents trust that their state files are gone after a boot: `Dummy` and many others say "running" while there is one. And
-//! numbers of processes mean others by then. Ours lie on a disk, so whoever starts first after a boot empties the directories.
+//! Clears runtime state after a reboot. Agents assume that their state files do not survive a
+//! reboot: `Dummy` and many others report "running" while one exists. Recorded PIDs are stale by
+//! then too. These files are on disk, so the first process to start after a boot empties the
+//! directories.
 
 use std::fs;
 use std::io;
 use std::path::Path;
 
-/// The kernel draws a new one at each boot.
+/// The kernel generates a new id at each boot.
 const BOOT: &str = "/proc/sys/kernel/random/boot_id";
 
-/// Empties directories if the machine was started since the last call; `mark` says when that was. Without a mark nobody knows,
-/// and what runs may need its files: they stay.
+/// Empties the directories if the machine has rebooted since the last call, whose boot id is stored
+/// in `mark`. Without that file the directories are kept, because running resources may need their
+/// contents.
 pub(super) fn empty_after_boot(dirs: &[&Path], mark: &Path) -> io::Result<()> {
     empty_if_other(dirs, mark, fs::read_to_string(BOOT)?.trim())
 }
@@ -34,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn state_files_are_gone_after_a_boot_and_only_then() {
+    fn state_files_are_removed_only_after_reboot() {
         let dir = tempfile::tempdir().unwrap();
         let (rsctmp, mark) = (dir.path().join("rsctmp"), dir.path().join("boot-id"));
         let state = rsctmp.join("deep/dummy.state");

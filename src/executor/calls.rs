@@ -1,5 +1,6 @@
-//! Call ids grow for ever, over restarts too: the history of a resource is read in their order. A file holds a
-//! number that none given so far exceeds; it is moved ahead in blocks, so that most calls touch no disk.
+//! Persistent call id counter. Call ids increase monotonically across restarts, because resource
+//! history is ordered by them. A file stores an upper bound of all issued ids. It advances in
+//! blocks, so most calls need no disk write.
 
 use std::io;
 use std::path::PathBuf;
@@ -7,10 +8,10 @@ use std::path::PathBuf;
 use crate::files;
 
 const BLOCK: i64 = 1000;
-/// Room left when the next block is taken.
+/// Number of unused ids at which the next block is reserved.
 const MARGIN: i64 = 100;
 
-/// The file, and how far it reaches.
+/// The counter file and the highest reserved id.
 #[derive(Debug)]
 pub(super) struct Calls {
     file: PathBuf,
@@ -18,7 +19,8 @@ pub(super) struct Calls {
 }
 
 impl Calls {
-    /// Opens the file; the first call id is greater than all in it and than `floor` (the greatest in the CIB).
+    /// Opens the file and returns the first call id, which exceeds both the stored bound and
+    /// `floor` (the highest id in the CIB).
     pub(super) fn open(file: PathBuf, floor: i64) -> (Self, i64) {
         let stored = std::fs::read_to_string(&file)
             .ok()
@@ -32,7 +34,7 @@ impl Calls {
         (calls, last + 1)
     }
 
-    /// So many have been given.
+    /// Records that ids up to `last` have been issued, and reserves another block if needed.
     pub(super) fn used(&mut self, last: i64) {
         if last + MARGIN < self.reserved {
             return;
@@ -57,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_never_repeat() {
+    fn call_ids_never_repeat() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let file = dir.path().join("call-id");
         let (mut calls, first) = Calls::open(file.clone(), 0);

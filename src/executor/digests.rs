@@ -1,5 +1,5 @@
-//! Fingerprints of the parameters an operation was called with, so that the policy notices when they change,
-//! and knows whether the agent can take the change without a restart. // rules/cluster §13.3
+//! Digests of an operation's parameters. The policy engine uses them to detect changes and to
+//! decide whether a reload is enough. // rules/cluster §13.3
 
 use crate::terms::Verb;
 use crate::xml;
@@ -9,7 +9,7 @@ use super::types::{Digests, Metadata, Order};
 /// Parameters that count as private when the metadata marks none.
 const PRIVATE: [&str; 3] = ["password", "passwd", "user"];
 
-/// Digests of what this order brought; the metadata decides about the second and the third.
+/// Computes a command's digests. The restart and secure digests depend on the metadata.
 pub(super) fn digests(order: &Order, metadata: Option<&Metadata>) -> Digests {
     let all = digest(order, |_| true);
     let Some(metadata) = metadata.filter(|_| wanted(order)) else {
@@ -26,7 +26,7 @@ pub(super) fn digests(order: &Order, metadata: Option<&Metadata>) -> Digests {
     }
 }
 
-/// Operations that are recorded with more than `op-digest`.
+/// Whether the operation is recorded with more digests than `op-digest`.
 pub(super) fn wanted(order: &Order) -> bool {
     let asks_agent = match order.op.task {
         Verb::Start
@@ -92,7 +92,7 @@ fn secure(order: &Order, metadata: &Metadata) -> Option<(String, String)> {
     Some((list(&names), digest))
 }
 
-/// ` a b ` with a blank at each end; empty if there is none.
+/// Formats names as ` a b `, with a space at each end, or as an empty string if there are none.
 fn list(names: &[&str]) -> String {
     if names.is_empty() {
         String::new()
@@ -101,7 +101,7 @@ fn list(names: &[&str]) -> String {
     }
 }
 
-/// Digest over the parameters that count at all and that `keep` wants. // rules/cluster §4
+/// Computes the digest of the digestible parameters that `keep` selects. // rules/cluster §4
 fn digest(order: &Order, keep: impl Fn(&str) -> bool) -> String {
     let counts = |name: &str| match name {
         "CRM_meta_timeout" => order.recurring(),

@@ -1,4 +1,5 @@
-//! The executor's hands: one loop that feeds the machine, and a task per running agent.
+//! Async driver for the executor: one loop that steps the state machine, and one task per running
+//! agent.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -25,26 +26,26 @@ use super::types::{
     DeviceTask, Effect, Event, Execution, Invocation, Metadata, Order, Outcome, Report, RunId,
 };
 
-/// What an executor needs to begin.
+/// Executor configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Where agents find what they need.
+    /// Paths and environment for agents.
     pub place: Place,
-    /// Agents that run at once; a stop is never held up by it.
+    /// Maximum number of concurrent agents. Stops are exempt.
     pub limit: usize,
-    /// Kept over reboots: the call counter.
+    /// Directory for state that survives reboots: the call id counter.
     pub state_dir: PathBuf,
-    /// Not kept: which agents run now.
+    /// Directory for volatile state: the running agents.
     pub run_dir: PathBuf,
-    /// Greatest call id of this node in the CIB.
+    /// The highest call id of this node in the CIB.
     pub last_call: i64,
-    /// Who stops what runs here should this daemon not be able to; nobody without.
+    /// The guard that stops this node's resources if the daemon cannot, if there is one.
     pub guard: Option<Guard>,
-    /// Sees to what a resource needs of this node.
+    /// Hook that prepares this node for a resource.
     pub ready: Option<Ready>,
 }
 
-/// Called before each start; an error is that of the start.
+/// Hook called before each start. An error fails the start.
 #[derive(Clone)]
 pub struct Ready(pub Arc<dyn Fn(&Invocation) -> Result<(), String> + Send + Sync>);
 
@@ -54,8 +55,9 @@ impl std::fmt::Debug for Ready {
     }
 }
 
-/// Told what may run here and how it is stopped, or (with none) that it does not run. True when this has arrived.
-/// Called again with the same until it has: nothing is started before.
+/// Callback that tells the guard that a resource may be running and how to stop it, or (with
+/// `None`) that it is stopped. Returns true once delivered. It is retried until then, and the
+/// resource is not started before.
 #[derive(Clone)]
 pub struct Guard(pub Arc<dyn Fn(&RscId, Option<&Invocation>) -> bool + Send + Sync>);
 
@@ -66,36 +68,37 @@ impl std::fmt::Debug for Guard {
 }
 
 impl Config {
-    /// As many agents at once as suits the machine.
+    /// Returns the default agent concurrency for this machine.
     pub fn usual_limit() -> usize {
         let cpus = std::thread::available_parallelism().map_or(2, usize::from);
         (cpus * 4).max(16)
     }
 }
 
-/// What the executor wants from the daemon.
+/// A request from the executor to the daemon.
 #[derive(Debug)]
 pub enum Out {
-    /// Results of one step, in their order, for one write. Pending ones want an event back.
+    /// The reports of one step, in order, for a single write. Pending reports must be acknowledged
+    /// with an event.
     Reports(Vec<Report>),
-    /// The fencer must do this; its end is [`Event::Ended`].
+    /// A task for the fencer. The result returns as [`Event::Ended`].
     Device(RunId, DeviceTask),
-    /// An operation of a connection to a remote node; its end is [`Event::Ended`].
+    /// An operation on a remote node connection. The result returns as [`Event::Ended`].
     Link(RunId, Box<Order>),
 }
 
-/// What status and shutdown want to know of the executor.
+/// The executor's status, also used during shutdown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Picture {
-    /// Operations that run now.
+    /// Running operations.
     pub running: Vec<OpKey>,
-    /// Resources that count as active here.
+    /// Resources considered active on this node.
     pub active: Vec<RscId>,
-    /// Anything runs or waits for its turn.
+    /// Whether any operation is running or queued.
     pub busy: bool,
 }
 
-/// The way to a running executor. It ends when all handles are gone.
+/// Handle to a running executor, which exits when all handles are dropped.
 #[derive(Debug, Clone)]
 pub struct Handle {
     events: mpsc::Sender<Event>,
@@ -117,12 +120,12 @@ impl Handle {
         self.steps.load(Ordering::Relaxed)
     }
 
-    /// How many events wait for it.
+    /// Returns the number of queued events.
     pub fn waiting(&self) -> usize {
         self.events.max_capacity() - self.events.capacity()
     }
 
-    /// Tells it something; waits while its queue is full.
+    /// Sends an event, waiting while the queue is full.
     pub async fn send(&self, event: Event) {
         if self.events.capacity() == 0 {
             counts::QUEUE_FULL.add(["executor"]);
@@ -131,44 +134,47 @@ impl Handle {
         let _ = self.events.send(event).await;
     }
 
-    /// What it does now.
+    /// Returns the current status.
     pub fn picture(&self) -> Picture {
         self.picture.borrow().clone()
     }
 
-    /// The same as something that can be waited on.
+    /// Returns a receiver for status changes.
     pub fn watch(&self) -> watch::Receiver<Picture> {
         self.picture.clone()
     }
 
-    /// Metadata of an agent as it prints it, for `crm ra` and for checks of parameters.
+    /// Returns an agent's raw metadata, for `crm ra` and parameter validation.
     pub async fn metadata_text(&self, agent: &AgentName) -> Result<String, String> {
         metadata_text(&self.place, agent).await
     }
 
-    /// What agents that failed here have printed.
+    /// Returns the output of agents that failed on this node.
     pub fn said(&self) -> &Said {
         &self.said
     }
 
-    /// Where agents find what they need.
+    /// Returns the paths and environment for agents.
     pub fn place(&self) -> &Place {
         &self.place
     }
 }
 
-/// Events that wait for the loop. Full, the sender waits: orders come from one coordinator, which repeats them.
+/// Capacity of the event queue. Senders wait when it is full; commands come from one coordinator,
+/// which retries them.
 const QUEUE: usize = 1024;
-/// A node that has just come back gets the secrets that it missed from the others: they are looked for so often, with pauses.
+/// Number of attempts to load a secret. A node that has just rejoined may still be receiving the
+/// secrets it missed from its peers.
 const SECRET_LOOKS: u32 = 15;
 const SECRET_PAUSE: Duration = Duration::from_millis(200);
 
-/// Starts the executor. What it wants from the daemon comes out of the receiver. That channel has no bound of
-/// its own: it holds at most a few reports per operation in the CIB, and the loop must not wait for the daemon
-/// while the daemon waits for the loop.
+/// Starts the executor and returns a receiver for its requests to the daemon. That channel is
+/// unbounded: it holds at most a few reports per operation in the CIB, and the loop must not block
+/// on the daemon while the daemon blocks on the loop.
 ///
-/// `newest` is the newest term that this node knows, raised before a vote for it is answered: it is looked at
-/// before anything is begun, so that no message has to win a race against an election.
+/// `newest` is the newest term that this node knows, raised before it responds to a vote request
+/// for that term. It is checked before any operation starts, so that no message has to win a race
+/// against an election.
 pub fn start_with_term(
     config: Config,
     newest: Arc<AtomicU64>,
@@ -177,8 +183,8 @@ pub fn start_with_term(
     start_with_register(config, newest, register)
 }
 
-/// The same, with the directory in which running agents are registered. Each run writes there, so
-/// it should not be on a disk.
+/// Like `start_with_term`, with the directory in which running agents are registered. Each run
+/// writes there, so it should not be on a disk.
 pub(crate) fn start_with_register(
     config: Config,
     newest: Arc<AtomicU64>,
@@ -208,7 +214,7 @@ pub(crate) fn start_with_register(
         stamps: BTreeMap::new(),
 
         calls,
-        // Agents' ends must not wait behind orders.
+        // Agent results must not queue behind commands.
         ends: mpsc::unbounded_channel(),
         kills: BTreeMap::new(),
         groups: ControlGroup::base(config.place.node.as_str()),
@@ -236,7 +242,7 @@ pub(crate) fn start_with_register(
     )
 }
 
-/// Starts an executor that learns of terms by [`Event::TermSeen`] and from orders alone.
+/// Starts an executor that learns of terms only from [`Event::TermSeen`] and from commands.
 pub fn start(config: Config) -> (Handle, mpsc::UnboundedReceiver<Out>) {
     start_with_term(config, Arc::default())
 }
@@ -255,7 +261,8 @@ fn prepare(config: &Config) {
         }
     }
     let mut state = vec![&*agents];
-    // What lies elsewhere is in /run: a boot empties it, and others may use it, too.
+    // Any other location is under /run, which is emptied at boot and may be shared with other
+    // programs.
     if config.place.rsctmp.starts_with(&config.run_dir) {
         state.push(&config.place.rsctmp);
     }
@@ -267,7 +274,7 @@ fn prepare(config: &Config) {
 struct Shell {
     machine: Machine,
     newest: Arc<AtomicU64>,
-    /// Metadata, and the file that it was read from as it was then.
+    /// Cached metadata, with the stamp of the agent file that it was read from.
     described: BTreeMap<AgentName, (Stamp, Arc<Metadata>)>,
     /// Files whose metadata is being read.
     stamps: BTreeMap<AgentName, Stamp>,
@@ -327,7 +334,7 @@ impl Shell {
             .step(now, Event::TermSeen(newest), &mut effects);
         self.machine.step(now, event, &mut effects);
 
-        // Before anything of this step becomes visible under a new number.
+        // Persist the counter before any effect of this step exposes a new call id.
         self.calls.used(self.machine.last_call());
         let mut reports = Vec::new();
         let (mut not_told, mut left) = (BTreeMap::new(), Vec::new());
@@ -395,7 +402,7 @@ impl Shell {
         });
     }
 
-    /// Runs an agent, if need be after the guard has heard how the resource is stopped.
+    /// Runs an agent, first telling the guard how to stop the resource if necessary.
     fn start_agent(
         &mut self,
         place: Arc<Place>,
@@ -417,7 +424,8 @@ impl Shell {
         let observed = local.before(&call, group.as_ref());
         let ready = self.ready.clone().filter(|_| call.task == Verb::Start);
         tokio::spawn(async move {
-            // These leave nothing behind that a group would have to hold, and moving into one takes time.
+            // These actions leave no processes that need a control group, and joining one takes
+            // time.
             let brief = matches!(call.task, Verb::Monitor | Verb::Notify | Verb::Stop);
             let (last, own) = (call.task == Verb::Stop, group.clone().filter(|_| !brief));
             let mut may_run = guarded(first, call.timeout_ms).await;
@@ -446,7 +454,8 @@ impl Shell {
         });
     }
 
-    /// Metadata is asked for before every start; an agent is run for it only when its file has changed.
+    /// Supplies metadata, which is requested before every start. The agent is run only if its file
+    /// has changed.
     fn metadata(&mut self, agent: AgentName) {
         let stamp = Stamp::of(&self.place, &agent);
         match self.described.get(&agent) {
@@ -460,7 +469,7 @@ impl Shell {
 
     fn read_metadata(&mut self, agent: AgentName, stamp: Option<Stamp>) {
         let (place, ends) = (Arc::clone(&self.place), self.ends.0.clone());
-        // Noted with the file as it was before it was run.
+        // Stamp the file before running it.
         if let Some(stamp) = stamp {
             self.stamps.insert(agent.clone(), stamp);
         }
@@ -485,7 +494,8 @@ impl Shell {
     }
 }
 
-/// Kills all processes that these resources have left on this node, and blocks meanwhile. `base` has their control groups.
+/// Kills all processes that these resources have left on this node. Blocking. `base` is the parent
+/// of their control groups.
 pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, of: Vec<&str>) {
     for rsc in &of {
         let group = base.and_then(|base| base.child(rsc));
@@ -493,9 +503,10 @@ pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, of: Vec<&
             tracing::error!(%rsc, %error, "failed to kill the control group of a resource");
         }
     }
-    // What a stop or a monitor started is in no group. One search for all of them, for each look reads the environment of every
-    // process. What another daemon or the kernel runs for a resource is not found: `crm doctor` warns of that where there is no
-    // fencing.
+    // Processes started by a stop or monitor are in no control group. Search once for all
+    // resources, because each search reads the environment of every process. Anything that another
+    // daemon or the kernel runs for a resource is not found; `crm doctor` warns about that when
+    // there is no fencing.
     let resources = of.len();
     let killed = process::kill_marked(&process::Marked {
         all: (ocf::NODE_MARK, node.as_str()),
@@ -504,7 +515,7 @@ pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, of: Vec<&
     tracing::warn!(resources, killed, "killed what was left of resources");
 }
 
-/// A file as it was at some moment.
+/// Identifies a version of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Stamp {
     inode: u64,
@@ -537,7 +548,7 @@ impl Drop for Shell {
     }
 }
 
-/// Counts a result, and whether it is a failure.
+/// Updates the metrics for a result.
 fn count(result: &Execution, failed: bool) {
     let (rsc, task) = (result.op.rsc.base(), result.op.task.as_str());
     if failed {
@@ -552,7 +563,7 @@ fn count(result: &Execution, failed: bool) {
     }
 }
 
-/// Waits until the guard knows what it may have to stop.
+/// Waits until the guard has been told how to stop the resource.
 async fn guarded(first: Option<(Guard, Invocation)>, limit_ms: u64) -> Result<(), String> {
     let Some((guard, stop)) = first else {
         return Ok(());
@@ -571,7 +582,7 @@ async fn guarded(first: Option<(Guard, Invocation)>, limit_ms: u64) -> Result<()
     Ok(())
 }
 
-/// It may wait for a disk.
+/// Runs the pre-start hook on the blocking pool, since it may wait for a disk.
 async fn made_ready(ready: Ready, call: Invocation) -> Result<(), String> {
     let made = tokio::task::spawn_blocking(move || ready.0(&call)).await;
     made.unwrap_or_else(|e| Err(e.to_string()))
@@ -585,13 +596,13 @@ async fn sleep(wait: Option<Duration>) {
 }
 
 async fn stopped(stop: oneshot::Receiver<()>) {
-    // A sender that is dropped without a word is the end of the run, not a stop.
+    // A dropped sender means that the run has ended; it is not a stop request.
     if stop.await.is_err() {
         std::future::pending::<()>().await;
     }
 }
 
-/// Runs one agent, from its name to its outcome.
+/// Locates and runs an agent, and returns its outcome.
 pub async fn run_agent(
     place: &Place,
     call: Invocation,
@@ -602,7 +613,7 @@ pub async fn run_agent(
     run_and_hear(place, call, group, register, stop).await.0
 }
 
-/// The same, with what it printed.
+/// Like `run_agent`, but also returns the agent's output.
 pub async fn run_and_hear(
     place: &Place,
     mut call: Invocation,
@@ -673,7 +684,8 @@ pub async fn run_and_hear(
     (outcome, Heard::of(ended, secrets))
 }
 
-/// A connection is the daemon's own and ends with it, so whoever comes here (a guard, a tool) finds none.
+/// Handles a connection operation from a guard or tool. Connections belong to the daemon and end
+/// with it, so these callers always find none.
 fn connection(task: &Verb) -> Outcome {
     match task {
         Verb::Monitor => Outcome::done(OcfExit::NOT_RUNNING.0),
@@ -689,7 +701,8 @@ fn connection(task: &Verb) -> Outcome {
     }
 }
 
-/// Agents from before OCF 1.1 call it `reload`. // rules/cluster §13.3
+/// Returns the reload action to use. Agents older than OCF 1.1 call it `reload`.
+/// // rules/cluster §13.3
 fn reload_task(metadata: Option<&Metadata>) -> Verb {
     let has = |it: &Metadata, verb: &Verb| it.actions.iter().any(|name| name == verb.as_str());
     let supports = |verb: &Verb| metadata.is_some_and(|it| has(it, verb));
@@ -701,7 +714,7 @@ fn reload_task(metadata: Option<&Metadata>) -> Verb {
 }
 
 fn not_found(call: &Invocation, error: &NotFound) -> Outcome {
-    // What is not there does not run; a probe and a stop may say so.
+    // A missing agent implies that the resource is not running, which a probe or stop may report.
     let (status, rc) = match error {
         NotFound::Missing(_) | NotFound::BadName(_) => {
             (ExecStatus::NotInstalled, OcfExit::NOT_INSTALLED)
@@ -713,7 +726,7 @@ fn not_found(call: &Invocation, error: &NotFound) -> Outcome {
     Outcome::failed(status, rc, error.to_string())
 }
 
-/// Somebody looks for this at night, without having set a level before.
+/// Logs a failure with the agent's output at a level that is enabled by default.
 fn log_failure(words: &Words) {
     let Words {
         op,
@@ -748,19 +761,19 @@ fn log_output(call: &Invocation, ended: &process::Ended) {
     }
 }
 
-/// Metadata of an agent, parsed.
+/// Reads and parses an agent's metadata.
 async fn read_metadata(place: &Place, agent: &AgentName) -> Result<Metadata, String> {
     let text = metadata_text(place, agent).await?;
     metadata::parse(&text).map_err(|error| format!("its meta-data is not readable: {error}"))
 }
 
-/// What would be said by the agent that a connection to a remote node has not.
+/// Built-in metadata for remote node connections, which have no agent.
 const CONNECTION: &str = include_str!("agent/remote.xml");
 
-/// How long an agent may take to describe itself.
+/// Timeout of the `meta-data` action.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Metadata of an agent, as it prints it.
+/// Returns an agent's raw metadata.
 pub async fn metadata_text(place: &Place, agent: &AgentName) -> Result<String, String> {
     if systemd::is_unit(agent) {
         return Ok(systemd::metadata_text(agent));

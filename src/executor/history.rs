@@ -1,12 +1,12 @@
-//! What a node remembers of a resource, so that it can tell it again when it acts alone, and can stop with the
-//! parameters it started with. // rules/cluster §13.5
+//! Per-resource history cached on the node. It is reported again after a loss of quorum, and lets a
+//! stop use the parameters of the start. // rules/cluster §13.5
 
 use crate::terms::{ExecStatus, RscId, Standard, Verb};
 
 use super::agent::systemd;
 use super::types::{Effect, Execution, Invocation, Order, Outcome};
 
-/// Time for taking an address away when nothing else worked.
+/// Timeout of an emergency stop, such as the last-resort removal of an address.
 const EMERGENCY_STOP_MS: u64 = 5000;
 
 /// The meta attributes that describe a clone.
@@ -22,42 +22,44 @@ const CLONE_META: [&str; 9] = [
     "promoted_node_max",
 ];
 
-/// The memory of one resource.
+/// The cached history of one resource.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Memory {
     /// The last operation that failed.
     failed: Option<Execution>,
-    /// The last operation with interval 0 that went as expected.
+    /// The last non-recurring operation with the expected result.
     done: Option<Execution>,
-    /// The last probe that found it running, which nobody expected: an earlier daemon may have started it.
+    /// The last probe that unexpectedly found the resource running. An earlier daemon may have
+    /// started it.
     found: Option<Execution>,
     /// Recurring operations since then, newest first.
     recurring: Vec<Execution>,
-    /// Parameters (not `CRM_meta_*`) of the last start, however it ended, or of the last reload or monitor that found it running.
+    /// Parameters (without `CRM_meta_*`) of the last start, whatever its result, or of the last
+    /// reload or monitor that found the resource running.
     params: Option<Vec<(String, String)>>,
-    /// Whether it may run here. Other than [`Memory::active`] it also knows what a probe found, what is being
-    /// started, and what a failed start may have left.
+    /// Whether the resource may be running here. Unlike [`Memory::active`], this also covers probe
+    /// results, starts in progress, and leftovers of a failed start.
     may_run: MayRun,
-    /// It may be promoted.
+    /// Whether the resource may be promoted.
     promoted: bool,
-    /// What the guard was told of it last.
+    /// The state last sent to the guard.
     told: MayRun,
 }
 
-/// Whether a resource may run here, and how whoever has to stops it.
+/// Whether a resource may be running here, and how to stop it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 enum MayRun {
-    /// Nobody has looked since this daemon started: an earlier one may have left it running.
+    /// Not probed since this daemon started: an earlier daemon may have left it running.
     #[default]
     Unknown,
-    /// It may.
+    /// It may be running; this invocation stops it.
     Yes(Invocation),
-    /// It certainly does not.
+    /// It is known to be stopped.
     No,
 }
 
 impl Memory {
-    /// An agent ran: whatever stops the resource later is told what this one was told.
+    /// Records a finished agent run. A later stop gets the same parameters.
     pub(super) fn ran(&mut self, order: &Order, outcome: &Outcome) {
         let starts = matches!(
             order.op.task,
@@ -79,11 +81,13 @@ impl Memory {
         }
     }
 
-    /// An agent is about to run: from here on the resource may be active, however that ends.
+    /// Records that an agent is about to run. From now on the resource may be active, whatever the
+    /// result.
     pub(super) fn begins(&mut self, order: &Order) {
         let brings = matches!(order.op.task, Verb::Start | Verb::MigrateFrom);
         if brings {
-            // However it ends: what it leaves is stopped as it was started, and not as what ran here before.
+            // Whatever the result, the stop must use this start's parameters, not those of an
+            // earlier run.
             self.params = Some(plain(&order.params));
         }
         let promotes = order.op.task == Verb::Promote;
@@ -96,7 +100,7 @@ impl Memory {
     /// The first call that takes the resource down: a demotion, if it may be promoted.
     fn stopped_as(&self, order: &Order) -> MayRun {
         let mut params = self.params.clone().unwrap_or_else(|| plain(&order.params));
-        // Agents of clones decide by these how to stop.
+        // Clone agents use these to decide how to stop.
         let of_clone = |(name, _): &&(String, String)| {
             let meta = name.strip_prefix("CRM_meta_").unwrap_or_default();
             CLONE_META.contains(&meta)
@@ -118,7 +122,8 @@ impl Memory {
         })
     }
 
-    /// What the guard has to be told, if it has changed. Fence devices run nowhere, and a connection ends with its daemon.
+    /// Notifies the guard if the state has changed. Fence devices have nothing to stop, and a
+    /// connection ends with its daemon.
     pub(super) fn tell_guard(&mut self, rsc: &RscId, effects: &mut Vec<Effect>) {
         if self.may_run == self.told {
             return;
@@ -133,7 +138,7 @@ impl Memory {
         }
     }
 
-    /// A result is reported.
+    /// Records a reported result.
     pub(super) fn remember(&mut self, order: &Order, execution: &Execution) {
         if order.op.task == Verb::Notify
             || matches!(
@@ -163,20 +168,21 @@ impl Memory {
         }
     }
 
-    /// Whether it is a result of this order that is recorded under the operation's own id. A failure is recorded as the last
-    /// one of its resource, and what is there may be of an earlier order.
+    /// Whether the entry under the operation's own id holds a result of this command. A failure is
+    /// recorded as the resource's last failure instead, so that entry may belong to an earlier
+    /// command.
     pub(super) fn has_recorded(&self, order: &Order, call_id: i64) -> bool {
         let of_it = |known: &Execution| known.call_id == call_id && known.key == order.key;
         self.recurring.iter().any(of_it)
     }
 
-    /// A recurring operation ended for good.
+    /// Removes a cancelled recurring operation.
     pub(super) fn cancelled(&mut self, op: &crate::terms::OpKey) {
         self.recurring.retain(|other| other.op != *op);
     }
 
-    /// What counts now, in an order that may be written one after the other. A failure from before the last success has
-    /// been dealt with, and may have been cleaned up since.
+    /// Returns the current results, in an order in which they can be written. A failure older than
+    /// the last success is omitted: it has been recovered and may have been cleaned up.
     pub(super) fn last_words(&self) -> impl Iterator<Item = &Execution> {
         let done = self.done.as_ref().map_or(0, |done| done.call_id);
         self.failed
@@ -186,13 +192,13 @@ impl Memory {
             .chain(self.recurring.iter().rev())
     }
 
-    /// The newest result that tells whether it is active.
+    /// Returns the newest result that determines whether the resource is active.
     fn state(&self) -> Option<&Execution> {
         let both = self.done.iter().chain(&self.found);
         both.max_by_key(|execution| execution.call_id)
     }
 
-    /// Whether the resource counts as active here. // rules/cluster §13.6
+    /// Whether the resource is considered active on this node. // rules/cluster §13.6
     pub(super) fn active(&self) -> bool {
         let Some(last) = self.state() else {
             return false;
@@ -201,8 +207,8 @@ impl Memory {
         !(gone || last.rc.0 == 7 || last.rc.0 == 6)
     }
 
-    /// For what counts as active and is no process of ours, an address or a unit of systemd: what ends it in an
-    /// emergency.
+    /// Returns the emergency stop for an active resource that cannot be stopped by killing agent
+    /// processes: an address or a systemd unit.
     pub(super) fn emergency_stop(&self) -> Option<Invocation> {
         let last = self.state().filter(|_| self.active())?;
         let task = match last.agent.standard() {
@@ -225,7 +231,8 @@ impl Memory {
         })
     }
 
-    /// What a stop is told: the parameters it was started with, the meta-attributes of the request.
+    /// Returns the parameters for a stop: those of the start, with the meta attributes of the
+    /// request.
     pub(super) fn for_stop(&self, order: &Order) -> Vec<(String, String)> {
         let Some(params) = &self.params else {
             return order.params.clone();

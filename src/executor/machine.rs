@@ -1,4 +1,5 @@
-//! One queue per resource; what stands at its head runs, one at a time, whatever other resources do.
+//! The executor state machine. Each resource has a queue whose operations run one at a time,
+//! independently of other resources.
 //!
 //! ```text
 //!   order ──► accept ──► queue of its resource ──► begin ──► run ──► ended ──► report
@@ -6,13 +7,16 @@
 //!               └─ recurring ┴── due ◄──── interval after the end ─────┘
 //! ```
 //!
-//! Two things keep a resource from being started twice. An order waits until its pending entry is on disk at
-//! a majority, for a coordinator that takes over knows only the CIB. And what has not begun when a newer term
-//! is seen never begins: its coordinator is deposed, and its successor may have decided otherwise. A node that acts alone
-//! is its own coordinator, which nobody deposes: others may be electing meanwhile, and what it runs has to be stopped all the same.
+//! Two rules prevent a resource from being started twice. First, a command waits until its pending
+//! entry is on disk on a majority, because a new coordinator knows only the CIB. Second, an
+//! operation that has not started when a newer term is seen never starts, because its coordinator
+//! is deposed and the successor may have decided differently. A node without quorum is its own
+//! coordinator and cannot be deposed: it must stop its resources even while other nodes hold
+//! elections.
 //!
-//! A stop does not wait for its record. Until that is there, nobody knows of it but this node: what a newer coordinator
-//! wants started here meanwhile was decided without that knowledge, may need what went, and is decided again.
+//! A stop does not wait for its pending entry, so only this node knows about it until the entry is
+//! committed. A start that a newer coordinator orders here in the meantime was planned without that
+//! knowledge and may depend on the stopped resource, so it is rejected and replanned.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -37,12 +41,12 @@ use reports::{
 };
 use resource::{Entry, Op, Resource};
 
-/// Time as the shell tells it.
+/// The current time, supplied by the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
-    /// For intervals and delays.
+    /// Monotonic time, for intervals and delays.
     pub mono: Mono,
-    /// For the history: seconds since 1970.
+    /// Unix time in seconds, for the history.
     pub wall_s: i64,
 }
 
@@ -58,27 +62,29 @@ pub struct Machine {
     resources: BTreeMap<RscId, Resource>,
     metadata: BTreeMap<AgentName, Option<Arc<Metadata>>>,
     reading: BTreeSet<AgentName>,
-    /// Results that wait for the metadata which their digests need.
+    /// Results waiting for the metadata that their digests need.
     waiting: Vec<(Order, Execution)>,
-    /// Stops whose pending entries are not yet on disk at a majority, by the entries' tickets.
+    /// Stops whose pending entries are not yet on disk on a majority, by the entry's ticket.
     unrecorded: BTreeMap<i64, (Term, OpKey)>,
-    /// Keys of orders that were taken, the newest last: orders are repeated until they are answered.
+    /// Keys of accepted commands, newest last. Used for deduplication, since commands are resent
+    /// until acknowledged.
     taken: VecDeque<TransitionKey>,
-    /// Until when something may be started for the cluster; none where nobody but this node decides.
+    /// Lease expiry, after which no resource may be started; `None` if only this node decides.
     lease: Option<Mono>,
-    /// This node acts alone: its orders are its own, whatever terms others have come to.
+    /// Whether this node acts without quorum. Its commands are then its own, and the terms of other
+    /// nodes are ignored.
     alone: bool,
 }
 
 /// Stands for the coordinator's UUID in the key of an operation that none has ordered.
 const NO_COORDINATOR: &str = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
 
-/// Orders whose keys are kept to recognise a repetition.
+/// Number of command keys kept for deduplication.
 const TAKEN: usize = 4096;
 
 impl Machine {
-    /// An executor that runs at most `limit` agents at once (a stop always may), and whose executions are
-    /// numbered from `first_call`, which must be greater than any number used before.
+    /// Creates an executor that runs at most `limit` agents at once (stops are exempt). Call ids
+    /// start at `first_call`, which must exceed every id used before.
     pub fn new(limit: usize, first_call: i64) -> Self {
         Self {
             limit: limit.max(1),
@@ -98,7 +104,7 @@ impl Machine {
         }
     }
 
-    /// Takes what happened; what must be done is appended to `effects`.
+    /// Handles one event and appends the resulting effects to `effects`.
     pub fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Command(command) => self.command(now, *command, effects),
@@ -121,7 +127,7 @@ impl Machine {
             }
             Event::Alone => {
                 self.alone = true;
-                // Nobody's plan counts any more, and all that is known here will be told anew.
+                // Earlier plans no longer apply, and all known results are reported again below.
                 self.unrecorded.clear();
                 self.drop_orders(effects);
                 self.tell_known(effects);
@@ -142,7 +148,7 @@ impl Machine {
         self.begin_ready(now, effects);
     }
 
-    /// When time alone makes something ready.
+    /// Returns the next time at which an operation becomes due.
     pub fn next_wake(&self) -> Option<Mono> {
         let resources = self.resources.values();
         let due = resources
@@ -159,18 +165,18 @@ impl Machine {
         due.chain(delayed).min()
     }
 
-    /// Highest call id given so far, to be kept across restarts.
+    /// Returns the highest call id issued, which must persist across restarts.
     pub fn last_call(&self) -> i64 {
         self.next_call - 1
     }
 
-    /// Resources that count as active here. // rules/cluster §13.6
+    /// Returns the resources considered active on this node. // rules/cluster §13.6
     pub fn active(&self) -> Vec<RscId> {
         let active = self.resources.iter().filter(|(_, rsc)| rsc.memory.active());
         active.map(|(id, _)| id.clone()).collect()
     }
 
-    /// Operations that run now, for displays: `RSC_TASK_INTERVAL`.
+    /// Returns the running operations, for display as `RSC_TASK_INTERVAL`.
     pub fn running(&self) -> Vec<OpKey> {
         let running = self
             .resources
@@ -179,7 +185,7 @@ impl Machine {
         running.map(|running| running.op.order.op.clone()).collect()
     }
 
-    /// True while anything runs or waits for its turn (recurring operations between two runs do not).
+    /// Whether any operation is running or queued. Recurring operations between runs do not count.
     pub fn busy(&self) -> bool {
         let busy = |rsc: &Resource| rsc.running.is_some() || !rsc.queue.is_empty();
         !self.waiting.is_empty() || self.resources.values().any(busy)
@@ -210,8 +216,8 @@ impl Machine {
         }
     }
 
-    /// What has not begun under an older term never will. Its pending entry is taken back, so that nobody
-    /// waits for it; the resource is then probed.
+    /// Drops queued operations of older terms. Their pending entries are withdrawn so that no
+    /// coordinator waits for them; the resource is then probed.
     fn term_seen(&mut self, term: Term, effects: &mut Vec<Effect>) {
         if term <= self.newest || seeded(Bug::IgnoreTerm) {
             return;
@@ -242,8 +248,8 @@ impl Machine {
         }
     }
 
-    /// What became of an operation. Nothing is said of one that is still under way; one that never came will not be taken
-    /// any more.
+    /// Reports the outcome of an operation. Nothing is reported while it is in progress. A command
+    /// that never arrived is ignored if it arrives later.
     fn account(&mut self, op: OpKey, key: TransitionKey, effects: &mut Vec<Effect>) {
         let known = self.resources.get(&op.rsc);
         let waits = known.is_some_and(|rsc| rsc.is_at_it(&key))
@@ -251,8 +257,8 @@ impl Machine {
         if waits {
             return;
         }
-        // A failure has been told, and would count twice. And what was announced since has the same id in the CIB, where its
-        // entry is the newer one.
+        // A failure was already reported and would be counted twice. An operation that has since
+        // become pending uses the same CIB id, and its newer entry must not be overwritten.
         let replaced = |told: &Execution| {
             let newer = |rsc: &Resource| rsc.has_announced_after(told.call_id);
             told.op.interval_ms == 0 && known.is_some_and(newer)
@@ -294,7 +300,7 @@ impl Machine {
         self.want_metadata(&order, effects);
         let turn = self.turn();
         let rsc = self.resources.entry(order.op.rsc.clone()).or_default();
-        // A connection is still watched while it moves. // rules/cluster §14.1
+        // A connection is still monitored while it migrates. // rules/cluster §14.1
         let moves_on = order.agent.is_connection() && order.op.task == Verb::MigrateTo;
         if order.changes_state() && order.op.task != Verb::Delete && !moves_on {
             rsc.cancel_recurring(effects);
@@ -314,8 +320,8 @@ impl Machine {
         rsc.queue.push_back(op);
     }
 
-    /// A stop is recorded, or never will be. What was decided without knowing of it is refused now: decided again at once,
-    /// it would be the same.
+    /// Handles a stop's pending entry being committed or lost. Commands planned without knowledge
+    /// of the stop are rejected only now, because an earlier replan would have had the same result.
     fn recorded(&mut self, call: i64, effects: &mut Vec<Effect>) {
         if self.unrecorded.remove(&call).is_none() || !self.unrecorded.is_empty() {
             return;
@@ -358,7 +364,7 @@ impl Machine {
                 continue;
             };
             if let Some(op) = rsc.queue.remove(at) {
-                // It may be ordered again under the same key.
+                // The command may be resent with the same key.
                 self.taken.retain(|key| *key != op.order.key);
                 let not_done = not_done(&op.order, Refusal::NotRecorded);
                 effects.push(Effect::Refused(op.order.op, Refusal::NotRecorded));
@@ -377,9 +383,9 @@ impl Machine {
         }
     }
 
-    /// What is known of a resource goes, and what is repeated ends. What somebody waits for stays, be it ordered before
-    /// or after the history went away, and its result is written: nobody is left without an answer, and nothing that
-    /// was done remains unknown.
+    /// Clears a resource's state and ends its recurring operations. Operations whose result is
+    /// still awaited are kept and recorded, whether ordered before or after the history was
+    /// deleted. Every command thus gets a result, and nothing that ran goes unrecorded.
     fn forget(&mut self, rsc: RscId, by: TransitionKey, effects: &mut Vec<Effect>) {
         if let Some(known) = self.resources.get_mut(&rsc) {
             known.memory = Memory::default();
@@ -396,7 +402,8 @@ impl Machine {
         effects.push(Effect::Report(Box::new(Report::Forgotten { rsc, by })));
     }
 
-    /// Orders from when this node was still part of the cluster: what they would start may run elsewhere by now.
+    /// Drops queued commands from before the loss of quorum: the resources they would start may be
+    /// running elsewhere by now.
     fn drop_orders(&mut self, effects: &mut Vec<Effect>) {
         self.lease = None;
         for rsc in self.resources.values_mut() {
@@ -411,8 +418,8 @@ impl Machine {
         }
     }
 
-    /// What ended here in the moment in which the node was cut off is not in its own copy of the CIB yet, and what is not
-    /// in there is not stopped.
+    /// Reports all known results. An operation that finished just as the node was partitioned is
+    /// missing from its local CIB, and a resource that is missing there would not be stopped.
     fn tell_known(&mut self, effects: &mut Vec<Effect>) {
         let known: Vec<_> = self
             .resources
@@ -425,7 +432,8 @@ impl Machine {
         }
     }
 
-    /// The stop deadline of a node that is alone has passed: agents are not asked any more.
+    /// Handles the stop deadline of a node without quorum: kills the resources instead of waiting
+    /// for their agents.
     fn kill_all(&mut self, effects: &mut Vec<Effect>) {
         for (id, rsc) in &mut self.resources {
             rsc.queue.clear();
@@ -434,8 +442,8 @@ impl Machine {
                 effects.push(Effect::Kill(running.run));
             }
             effects.push(Effect::KillGroup(id.clone()));
-            // An address is nobody's process, a unit is systemd's: they have to be ended by name. The end of this run is
-            // not waited for.
+            // An address has no process, and a unit's processes belong to systemd, so they are
+            // stopped by name. The result of this run is not awaited.
             if let Some(call) = rsc.memory.emergency_stop() {
                 effects.push(Effect::Run(RunId(self.next_run), call));
                 self.next_run += 1;
@@ -504,7 +512,7 @@ impl Machine {
         }
     }
 
-    /// What is repeated for a resource need not wait for its time.
+    /// Makes a resource's recurring operations due immediately.
     fn look(&mut self, now: Now, rsc: &RscId) {
         let known = self.resources.get_mut(rsc).into_iter();
         for recurring in known.flat_map(|rsc| rsc.recurring.values_mut()) {
@@ -512,7 +520,7 @@ impl Machine {
         }
     }
 
-    /// Recurring operations whose time has come take their place in the queue.
+    /// Queues the recurring operations that are due.
     fn due(&mut self, now: Now) {
         for rsc in self.resources.values_mut() {
             for recurring in rsc.recurring.values_mut() {
@@ -535,7 +543,8 @@ impl Machine {
             .values()
             .filter(|rsc| rsc.running.is_some())
             .count();
-        // A daemon that was frozen goes on where it was, and what it would start may long run elsewhere.
+        // A frozen daemon resumes where it was, and the resources it would start may already be
+        // running elsewhere.
         let leased = self.lease.is_none_or(|until| now.mono < until);
         let mut ready: Vec<(bool, u64, RscId)> = Vec::new();
         for (id, rsc) in &mut self.resources {
@@ -556,7 +565,7 @@ impl Machine {
                 }
             }
         }
-        // Orders go before repetitions, which nobody waits for.
+        // Commands go before repeat runs of recurring operations, which no transition waits for.
         ready.sort();
         for (_, _, id) in ready {
             let run = RunId(self.next_run);
@@ -607,7 +616,8 @@ impl Machine {
                 return;
             }
             changed_s = recurring.changed_s;
-            // An order that was merged while this ran is answered by its end; it ran with its old parameters.
+            // This result also answers a command that was merged during the run, although the run
+            // used the old parameters.
             told.0.key = recurring.order.key.clone();
             told.1 = recurring.call_id;
         }
@@ -616,12 +626,13 @@ impl Machine {
         self.report(told.0, execution, effects);
     }
 
-    /// The result of an operation, with digests; it waits for metadata that is being read for the first time.
+    /// Reports a result with its digests. The result is deferred while the agent's metadata is read
+    /// for the first time.
     fn report(&mut self, order: Order, mut execution: Execution, effects: &mut Vec<Effect>) {
         let known = self.metadata.get(&order.agent);
         let unknown =
             known.is_none() && digests::wanted(&order) && self.reading.contains(&order.agent);
-        // What comes after a result that waits must not overtake it.
+        // Later results must not overtake a deferred one.
         let behind = self
             .waiting
             .iter()
@@ -670,7 +681,8 @@ impl Machine {
     }
 }
 
-/// Whether only a node that belongs to the cluster may begin it: what takes away may begin at any time.
+/// Whether the operation requires a valid lease. Stops, demotions and deletions may run at any
+/// time.
 fn needs_lease(order: &Order) -> bool {
     let takes_away = matches!(order.op.task, Verb::Stop | Verb::Demote | Verb::Delete);
     order.changes_state() && !takes_away

@@ -1,7 +1,11 @@
-//! The executor runs agents on this node: one action at a time per resource, several resources at once.
-//! Enters: `Command`s with the Raft term of who ordered them, ends of agent runs, metadata of agents.
-//! Leaves: `Effect::Run` and `Effect::Kill` for agents, `Effect::Report` for what belongs in the history.
-//! May touch: nothing itself; `shell` runs agents through `crate::process`.
+//! The executor runs agents on this node: one action at a time per resource, several resources in
+//! parallel.
+//!
+//! Inputs: `Command`s with the coordinator's Raft term, agent results, agent metadata.
+//!
+//! Outputs: `Effect::Run` and `Effect::Kill` for agents, `Effect::Report` for history entries.
+//!
+//! Side effects: none in the state machine; `shell` runs agents through `crate::process`.
 
 mod types;
 

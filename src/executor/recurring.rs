@@ -1,6 +1,6 @@
-//! An operation that is repeated: when it runs next, and whether its result is news. It is due an interval
-//! after the *end* of its last run, so a slow agent is never run twice at once, and only a first or a changed
-//! result is told to anyone. // rules/cluster §14.1
+//! Scheduling of recurring operations. The next run is due one interval after the previous run
+//! *ends*, so a slow agent never runs concurrently with itself. Only the first result and changed
+//! results are reported. // rules/cluster §14.1
 
 use crate::clock::Mono;
 use crate::terms::{ExecStatus, OcfExit};
@@ -10,15 +10,15 @@ use super::types::{Order, Outcome};
 /// One recurring operation of a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Recurring {
-    /// What is run; a merged order replaces it.
+    /// The command to run. A merged command replaces it.
     pub(super) order: Order,
-    /// The number it keeps for its whole life, or until an order is merged into it.
+    /// The call id, which changes only when a command is merged.
     pub(super) call_id: i64,
-    /// Result that was told last.
+    /// The last reported result.
     told: Option<(ExecStatus, OcfExit)>,
-    /// When the result last changed, in seconds of the wall clock.
+    /// When the result last changed, as Unix time in seconds.
     pub(super) changed_s: Option<i64>,
-    /// When it runs next; none while it is queued or running.
+    /// Time of the next run; `None` while queued or running.
     pub(super) due: Option<Mono>,
 }
 
@@ -37,7 +37,7 @@ impl Recurring {
         }
     }
 
-    /// The made-up success of an operation that starts much later, if this is one.
+    /// Returns a synthetic success if the start delay is too long for the transition to wait.
     pub(super) fn confirmed_at_once(&mut self) -> Option<Outcome> {
         if self.order.start_delay_ms() <= PATIENCE_MS {
             return None;
@@ -47,22 +47,23 @@ impl Recurring {
         Some(outcome)
     }
 
-    /// Whether who ordered it knows a result.
+    /// Whether a result has been reported to the coordinator.
     pub(super) fn is_answered(&self) -> bool {
         self.told.is_some()
     }
 
-    /// An order for what runs already: it is told anew under the new key, and runs at once, as the new
-    /// order says, if it waited.
+    /// Merges a duplicate command. The next result is reported under the new key. If the operation
+    /// was waiting for its interval, it runs immediately with the new command.
     pub(super) fn merge(&mut self, order: Order, call_id: i64, now: Mono) {
-        // With its parameters and its timeout: recorded with the old ones, it would be ordered again forever.
+        // Take its parameters and timeout too: recorded with the old ones, it would be rescheduled
+        // forever.
         self.order = order;
         self.call_id = call_id;
         self.told = None;
         self.due = self.due.map(|_| now);
     }
 
-    /// A run ended: whether that is news.
+    /// Records a finished run and returns whether its result must be reported.
     pub(super) fn ended(&mut self, outcome: &Outcome, now: Mono, wall_s: i64) -> bool {
         self.due = Some(now.plus(self.order.op.interval_ms));
         let result = (outcome.status, outcome.rc);

@@ -1,5 +1,6 @@
-//! The words of the executor. An [`Order`] says everything: agent, parameters, time limit, expected result and
-//! who asked. Its answer is an [`Execution`], which the daemon writes to the status section.
+//! Types of the executor. An [`Order`] is self-contained: agent, parameters, timeout, expected
+//! result and requesting action. Its result is an [`Execution`], which the daemon writes to the
+//! status section.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,42 +13,43 @@ use crate::terms::{
     AgentName, ExecStatus, NodeName, OcfExit, OpKey, RscId, Term, TransitionKey, Verb,
 };
 
-/// What may be asked of the executor. Orders of an older term than the newest one seen are refused.
+/// A request to the executor. Commands with a term older than the newest one seen are rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Run an operation, once or for ever.
+    /// Run a one-time or recurring operation.
     Execute(Order),
-    /// End a recurring operation, or drop one that waits.
+    /// Cancel a recurring or queued operation.
     Cancel {
-        /// Term of who asks.
+        /// The coordinator's term.
         term: Term,
         /// The operation.
         op: OpKey,
-        /// The action that asks.
+        /// The requesting action.
         key: TransitionKey,
     },
-    /// Account for an operation that the CIB says is under way here: if it is not, that is written.
+    /// Report the outcome of an operation that the CIB records as pending here. If it is not
+    /// pending, the CIB is corrected.
     Account {
-        /// Term of who asks.
+        /// The coordinator's term.
         term: Term,
         /// The operation.
         op: OpKey,
-        /// The action that had asked for it.
+        /// The action that originally requested the operation.
         key: TransitionKey,
     },
-    /// Forget everything about a resource and delete its history.
+    /// Clear a resource's state and delete its history.
     Forget {
-        /// Term of who asks.
+        /// The coordinator's term.
         term: Term,
-        /// The resource, as the history knows it.
+        /// The resource id used in the history.
         rsc: RscId,
-        /// The action that asks.
+        /// The requesting action.
         key: TransitionKey,
     },
 }
 
 impl Command {
-    /// The action that asks.
+    /// Returns the key of the requesting action.
     pub fn key(&self) -> &TransitionKey {
         match self {
             Self::Execute(order) => &order.key,
@@ -56,30 +58,30 @@ impl Command {
     }
 }
 
-/// One operation that is to be run here.
+/// An operation to run on this node.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Order {
-    /// Term of the coordinator that gives the order.
+    /// The term of the issuing coordinator.
     pub term: Term,
-    /// The action that asks for it, with the exit status it expects.
+    /// The requesting action, with its expected exit code.
     pub key: TransitionKey,
-    /// Resource (as its history knows it), task and interval.
+    /// Resource (by its history id), task and interval.
     pub op: OpKey,
     /// The agent.
     pub agent: AgentName,
-    /// Name of this node, and the feature set of who orders.
+    /// Name of this node.
     pub node: NodeName,
     /// Feature set of the coordinator.
     pub feature_set: String,
-    /// Parameters of the agent, `CRM_meta_*` included, as the graph has them.
+    /// Agent parameters from the graph, including `CRM_meta_*`.
     pub params: Vec<(String, String)>,
-    /// Who writes the pending entry.
+    /// How the pending entry is written.
     pub pending: Pending,
-    /// Since when the resource is locked to this node, for a stop at shutdown.
+    /// For a stop at shutdown: the time since which the resource is locked to this node.
     pub shutdown_lock: Option<i64>,
 }
 
-/// Without the values of parameters, which may be passwords.
+/// Omits parameter values, which may be passwords.
 impl fmt::Debug for Order {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Order")
@@ -93,20 +95,22 @@ impl fmt::Debug for Order {
     }
 }
 
-/// Who writes that an operation is about to run. It must be on disk at a majority before the agent runs: a
-/// coordinator that takes over knows only the CIB, and would else start the resource a second time.
+/// How an operation's pending entry is written. It must be on disk on a majority before the agent
+/// runs, because a new coordinator knows only the CIB and would otherwise start the resource a
+/// second time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Pending {
-    /// The coordinator has written it before it sent the order.
+    /// The coordinator wrote the entry before sending the command.
     Written,
-    /// The executor reports it and waits for [`Event::PendingWritten`]. A stop does not wait: it takes away.
+    /// The executor reports the entry and waits for [`Event::PendingWritten`]. A stop does not
+    /// wait, since it only deactivates.
     Report,
-    /// Nobody: the operation is not recorded as pending.
+    /// The operation is not recorded as pending.
     None,
 }
 
 impl Order {
-    /// The order that an action of a graph stands for; none for actions that no agent carries out.
+    /// Builds the command for a graph action, or returns `None` if the action runs no agent.
     pub fn from_action(
         term: Term,
         key: TransitionKey,
@@ -136,7 +140,7 @@ impl Order {
         })
     }
 
-    /// A parameter, by its whole name.
+    /// Returns a parameter by its full name.
     pub fn param(&self, name: &str) -> Option<&str> {
         self.params
             .iter()
@@ -144,7 +148,7 @@ impl Order {
             .map(|(_, value)| value.as_str())
     }
 
-    /// A meta entry: `meta("timeout")` is the parameter `CRM_meta_timeout`.
+    /// Returns a meta attribute: `meta("timeout")` is the parameter `CRM_meta_timeout`.
     pub fn meta(&self, name: &str) -> Option<&str> {
         self.params
             .iter()
@@ -156,19 +160,19 @@ impl Order {
         self.meta(name).and_then(|text| text.parse().ok())
     }
 
-    /// Time limit of one run.
+    /// Returns the timeout of one run.
     pub fn timeout_ms(&self) -> u64 {
         self.meta_ms("timeout")
             .filter(|ms| *ms > 0)
             .unwrap_or(DEFAULT_TIMEOUT_MS)
     }
 
-    /// How long the operation waits before its first run.
+    /// Returns the delay before the first run.
     pub fn start_delay_ms(&self) -> u64 {
         self.meta_ms("start_delay").unwrap_or(0)
     }
 
-    /// Whether it is repeated.
+    /// Whether the operation is recurring.
     pub fn recurring(&self) -> bool {
         self.op.interval_ms > 0
     }
@@ -178,7 +182,8 @@ impl Order {
         self.op.task.is_recorded()
     }
 
-    /// Whether it changes what runs here, unlike `monitor` and `notify`. // rules/cluster §14.1
+    /// Whether the operation changes the resource's state, unlike `monitor` and `notify`.
+    /// // rules/cluster §14.1
     pub fn changes_state(&self) -> bool {
         !self.recurring()
             && match self.op.task {
@@ -198,134 +203,143 @@ impl Order {
     }
 }
 
-/// Time limit of an operation that came without one.
+/// Timeout of an operation that specifies none.
 const DEFAULT_TIMEOUT_MS: u64 = 20_000;
 
-/// What happened.
+/// An input to the executor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// Somebody asks.
+    /// A command arrived.
     Command(Box<Command>),
-    /// A newer term was seen, by a vote perhaps: older orders are refused from now on.
+    /// A newer term was seen, for example in a vote request. Older commands are rejected from now
+    /// on.
     TermSeen(Term),
-    /// The pending entry of this call is on disk at a majority (or in the overlay of a node that is alone).
+    /// The pending entry of this call is on disk on a majority, or in the overlay of a node without
+    /// quorum.
     PendingWritten(i64),
     /// The pending entry of this call could not be written: the operation must not run.
     PendingLost(i64),
-    /// A run ended.
+    /// An agent run finished.
     Ended(RunId, Outcome),
-    /// Metadata was read, or could not be.
+    /// Metadata was read, or reading it failed.
     Metadata(AgentName, Option<Arc<Metadata>>),
-    /// Until when this node may start something for the cluster.
+    /// The lease expiry, until which this node may start resources.
     Lease(Mono),
-    /// The node acts alone from now on, by a document that may be behind what was done here: tell what is known. What the
-    /// cluster ordered and has not begun does not begin any more.
+    /// The node now acts without quorum, using a CIB that may lack recent local results, so report
+    /// all known results. Queued cluster commands that need a lease are dropped.
     Alone,
-    /// This node leaves: nothing is started any more.
+    /// This node is shutting down and rejects further starts.
     Leaving,
-    /// Stop deadline of a node that is alone: kill what runs for these resources and forget recurring operations.
+    /// The stop deadline of a node without quorum has passed: kill all resource processes and drop
+    /// recurring operations.
     KillAll,
     /// Stop these addresses without a command, and report it: their short lease has lapsed.
     StopNow(Vec<RscId>),
     /// The lease has ended: kill operations that bring these resources up. The ids have no instance number.
     Interrupt(Vec<RscId>),
-    /// Whoever asks may not know what was done here: tell it.
+    /// Report all known results, which the coordinator may have missed.
     Tell,
-    /// Something about a resource is known without being asked: what is repeated for it runs now.
+    /// A resource's state is known to have changed: run its recurring operations now.
     Look(RscId),
-    /// Nothing but time.
+    /// A timer expired.
     Tick,
 }
 
-/// What the shell must do or pass on.
+/// An output for the driver to perform or forward.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Run an agent; its end comes back as [`Event::Ended`].
+    /// Run an agent. The result returns as [`Event::Ended`].
     Run(RunId, Invocation),
-    /// Ask the fencer: start, stop or monitor of a fence device. The end comes back as [`Event::Ended`].
+    /// Have the fencer start, stop or monitor a fence device. The result returns as
+    /// [`Event::Ended`].
     Device(RunId, DeviceTask),
-    /// Connect to a remote node, hang up, or see whether it is there. The end comes back as [`Event::Ended`].
+    /// Open, close or monitor a connection to a remote node. The result returns as
+    /// [`Event::Ended`].
     Link(RunId, Box<Order>),
-    /// Kill a run with its group; its end still comes back.
+    /// Kill a run and its process group. Its result is still delivered.
     Kill(RunId),
-    /// Read the metadata of an agent; comes back as [`Event::Metadata`].
+    /// Read an agent's metadata. The result returns as [`Event::Metadata`].
     ReadMetadata(AgentName),
-    /// To be written to the status section, or passed on.
+    /// A report to write to the status section or to forward.
     Report(Box<Report>),
-    /// An order was not accepted; only logged, since who gave it is deposed.
+    /// A command was rejected. This is only logged, since its coordinator is deposed.
     Refused(OpKey, Refusal),
-    /// Kill all that agents left behind for a resource.
+    /// Kill all processes that a resource's agents left behind.
     KillGroup(RscId),
-    /// From now on a resource may run here; this call stops it. The guard has to know before the run that comes
-    /// next in the same step begins, for this daemon may not live to see its end.
+    /// A resource may be running from now on, and this invocation stops it. The guard must be told
+    /// before the next run of the same step starts, because the daemon may die during that run.
     MayRun(Invocation),
-    /// A resource certainly does not run here.
+    /// A resource is known to be stopped on this node.
     Gone(RscId),
 }
 
-/// What the daemon makes of a result. Reports are written in their order.
+/// A report for the daemon. Reports are written in order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Report {
-    /// About to run; answer with [`Event::PendingWritten`] or [`Event::PendingLost`] and the call id.
+    /// An operation is about to run. Acknowledge with [`Event::PendingWritten`] or
+    /// [`Event::PendingLost`] and the call id.
     Pending(Execution),
-    /// A result for the history, and for fail counts when it is not what was expected.
+    /// A result for the history. An unexpected result also updates the fail count.
     Result(Execution),
-    /// A recurring operation ended for good: its entry is deleted (by operation, call id and key).
+    /// A recurring operation was cancelled. Its entry is deleted, matched by operation, call id and
+    /// key.
     Cancelled {
-        /// What was run.
+        /// The operation.
         op: OpKey,
-        /// Number of its execution; none when the executor did not know it.
+        /// The call id; `None` if unknown to the executor.
         call_id: Option<i64>,
-        /// Who asked for the operation.
+        /// The action that requested the operation.
         key: Option<TransitionKey>,
-        /// The action that asked for the end, which is confirmed with it.
+        /// The action that requested the cancellation, which this report confirms.
         by: Option<TransitionKey>,
     },
-    /// An operation that will not run: an entry that says it is about to is deleted.
+    /// An operation will not run, so its pending entry is deleted.
     Withdrawn {
         /// The operation.
         op: OpKey,
-        /// Who asked for it.
+        /// The requesting action.
         key: TransitionKey,
     },
     /// The history of a resource is deleted.
     Forgotten {
         /// The resource.
         rsc: RscId,
-        /// The action that asked.
+        /// The requesting action.
         by: TransitionKey,
     },
-    /// An order that was taken and will not be carried out. There is nothing to write, so the coordinator is told.
+    /// An accepted command will not be executed. There is nothing to write, so the coordinator is
+    /// notified directly.
     NotDone {
         /// The action.
         key: TransitionKey,
-        /// The operation and why not.
+        /// The operation and the reason.
         why: String,
     },
-    /// The last words on each resource, for a document that may not have them. // rules/cluster §13.5
+    /// The latest results of each resource, for a CIB that may lack them. // rules/cluster §13.5
     Known(Vec<Execution>),
 }
 
-/// One execution with all that a history entry holds. // rules/cluster §13
+/// One execution, with all fields of a history entry. // rules/cluster §13
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Execution {
     /// The agent (for `<lrm_resource>`).
     pub agent: AgentName,
-    /// Resource, task and interval; `reload` is already written as what it is recorded as.
+    /// Resource, task and interval. A `reload` is already mapped to the task that it is recorded
+    /// as.
     pub op: OpKey,
-    /// Who asked, and the expected exit status.
+    /// The requesting action and the expected exit code.
     pub key: TransitionKey,
-    /// Number of this execution on this node; -1 while pending.
+    /// The call id on this node; -1 while pending.
     pub call_id: i64,
-    /// The number that [`Event::PendingWritten`] wants.
+    /// The id to pass to [`Event::PendingWritten`].
     pub ticket: i64,
-    /// How it went.
+    /// The execution status.
     pub status: ExecStatus,
     /// Exit status of the agent.
     pub rc: OcfExit,
-    /// Why it failed, in the agent's words; empty when it did not.
+    /// The agent's exit reason; empty on success.
     pub exit_reason: String,
-    /// Wall clock in seconds: when run; for recurring operations, when the result last changed.
+    /// Unix time in seconds of the run or, for recurring operations, of the last result change.
     pub last_rc_change_s: Option<i64>,
     /// How long the agent ran.
     pub exec_ms: Option<u64>,
@@ -333,7 +347,7 @@ pub struct Execution {
     pub queue_ms: Option<u64>,
     /// Digests of the parameters.
     pub digests: Digests,
-    /// Feature set of who asked.
+    /// Feature set of the coordinator.
     pub feature_set: String,
     /// Name of this node.
     pub node: NodeName,
@@ -341,7 +355,7 @@ pub struct Execution {
     pub notify: Option<(String, String)>,
     /// Source and target of a migration.
     pub migrate: Option<(String, String)>,
-    /// The container resource, for what runs in one.
+    /// The container resource, if the resource runs in one.
     pub container: Option<String>,
     /// Value of `shutdown-lock` on `<lrm_resource>`: seconds, or 0 to clear it.
     pub shutdown_lock: Option<i64>,
@@ -350,7 +364,7 @@ pub struct Execution {
 }
 
 impl Execution {
-    /// Whether the history calls it failed. // rules/cluster §13.1
+    /// Whether the execution is recorded as failed. // rules/cluster §13.1
     pub fn failed(&self) -> bool {
         use ExecStatus::*;
         match self.status {
@@ -365,15 +379,16 @@ impl Execution {
 /// Digests of an operation's parameters. // rules/cluster §13.3
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Digests {
-    /// `op-digest`: over all.
+    /// `op-digest`: covers all parameters.
     pub all: String,
-    /// `op-force-restart` and `op-restart-digest`: over those whose change needs a restart.
+    /// `op-force-restart` and `op-restart-digest`: covers parameters whose change requires a
+    /// restart.
     pub restart: Option<(String, String)>,
-    /// `op-secure-params` and `op-secure-digest`: over those that are not private.
+    /// `op-secure-params` and `op-secure-digest`: covers parameters that are not private.
     pub secure: Option<(String, String)>,
 }
 
-/// Number of a run within the life of this executor.
+/// Identifies an agent run within this executor instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RunId(pub u64);
 
@@ -382,19 +397,19 @@ pub struct RunId(pub u64);
 pub struct Invocation {
     /// The agent.
     pub agent: AgentName,
-    /// The resource, as the agent knows it.
+    /// The resource id passed to the agent.
     pub rsc: RscId,
-    /// What it is asked to do.
+    /// The action to run.
     pub task: Verb,
-    /// Its parameters.
+    /// The agent's parameters.
     pub params: Vec<(String, String)>,
-    /// Time limit.
+    /// The timeout, in milliseconds.
     pub timeout_ms: u64,
-    /// Kill only the process itself when the limit is reached (`on-fail=block`).
+    /// On timeout, kill only the agent process, not its group (`on-fail=block`).
     pub kill_process_only: bool,
 }
 
-/// Without the values of parameters, which may be passwords.
+/// Omits parameter values, which may be passwords.
 impl fmt::Debug for Invocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Invocation")
@@ -407,24 +422,24 @@ impl fmt::Debug for Invocation {
     }
 }
 
-/// What is asked of the fencer for a resource of class `stonith`.
+/// A request to the fencer for a resource of class `stonith`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DeviceTask {
     /// Id of the device.
     pub device: RscId,
-    /// Its agent.
+    /// The fence agent.
     pub agent: AgentName,
-    /// What is done to it as a resource.
+    /// The resource action.
     pub task: Verb,
-    /// Whether it is repeated. A monitor that is done once looks no further than whether the device is registered.
+    /// Whether the operation is recurring. A probe only checks whether the device is registered.
     pub recurring: bool,
-    /// Its parameters.
+    /// The device's parameters.
     pub params: Vec<(String, String)>,
-    /// Time limit.
+    /// The timeout, in milliseconds.
     pub timeout_ms: u64,
 }
 
-/// Without the values of parameters, which may be passwords.
+/// Omits parameter values, which may be passwords.
 impl fmt::Debug for DeviceTask {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DeviceTask")
@@ -437,23 +452,23 @@ impl fmt::Debug for DeviceTask {
     }
 }
 
-/// How a run ended, in the executor's words.
+/// The result of an agent run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// How it went.
+    /// The execution status.
     pub status: ExecStatus,
     /// Exit status.
     pub rc: OcfExit,
     /// Reason, if one was given.
     pub reason: Option<String>,
-    /// How long it took.
+    /// The duration, in milliseconds.
     pub run_ms: u64,
-    /// The run was killed because we asked for it.
+    /// Whether the run was killed at the executor's request.
     pub killed: bool,
 }
 
 impl Outcome {
-    /// An agent that ran to its end.
+    /// Returns the outcome of an agent that exited normally.
     pub fn done(rc: i32) -> Self {
         Self {
             status: ExecStatus::Done,
@@ -464,7 +479,7 @@ impl Outcome {
         }
     }
 
-    /// An end that is not the agent's own.
+    /// Returns the outcome of a run that produced no exit code of its own.
     pub fn failed(status: ExecStatus, rc: OcfExit, reason: impl Into<String>) -> Self {
         Self {
             status,
@@ -476,62 +491,63 @@ impl Outcome {
     }
 }
 
-/// Why an order was not accepted.
+/// Why a command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// A newer term is known.
     #[error("order of term {got}, but term {newest} is known: its coordinator is deposed")]
     OldTerm {
-        /// Of the order.
+        /// The command's term.
         got: Term,
-        /// The newest one seen.
+        /// The newest term seen.
         newest: Term,
     },
-    /// The node leaves the cluster.
+    /// The node is leaving the cluster.
     #[error("this node is leaving the cluster and starts nothing any more")]
     Leaving,
-    /// Asked for an account of it, the node has none, or has told of its failure.
+    /// A queried operation is unknown to the node, or its failure was already reported.
     #[error("nothing is under way here on that order, and nothing will be")]
     Unknown,
     /// The pending entry could not be written.
     #[error("the operation could not be recorded before it runs, so it does not run")]
     NotRecorded,
-    /// A stop that an earlier coordinator had ordered was not yet recorded when this was decided.
+    /// A stop ordered by an earlier coordinator was not yet recorded when this command was planned.
     #[error("it was decided without knowing of {0}, which an earlier coordinator had ordered here")]
     Unaware(OpKey),
-    /// The node was cut off meanwhile.
+    /// The node lost contact with the cluster before the operation started.
     #[error("the node lost touch with the cluster before it could begin")]
     CutOff,
 }
 
-/// What an agent says of itself.
+/// Agent metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Metadata {
-    /// Its parameters, in their order.
+    /// The agent's parameters, in declaration order.
     pub parameters: Vec<Parameter>,
-    /// Names of its actions.
+    /// Names of the supported actions.
     pub actions: Vec<String>,
 }
 
 /// A parameter of an agent.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Parameter {
-    /// Its name.
+    /// The parameter name.
     pub name: String,
-    /// Old word for "a change needs a restart" (and, properly, for "differs between resources").
+    /// Legacy flag for "a change requires a restart". Its proper meaning is "must differ between
+    /// resources".
     pub unique: bool,
-    /// A change needs no restart.
+    /// Whether a change can be applied without a restart.
     pub reloadable: bool,
-    /// Not to be shown.
+    /// Whether the value must be hidden.
     pub private: bool,
-    /// Must be set.
+    /// Whether the parameter must be set.
     pub required: bool,
-    /// An older name of the same, which is a parameter, too.
+    /// The deprecated name of this parameter, which is also listed as a parameter.
     pub obsoletes: Option<String>,
 }
 
 impl Parameter {
-    /// An ordinary parameter.
+    /// Returns a parameter with no flags set.
     pub fn named(name: &str) -> Self {
         Self {
             name: name.to_owned(),

@@ -1,5 +1,5 @@
-//! Which file runs an agent. Agents of the system come first; ours take their place where they are missing, so
-//! that a configuration written for `ocf:heartbeat:IPaddr2` works without the package that brings it.
+//! Agent lookup. System agents take precedence and built-in agents are the fallback, so a
+//! configuration that uses `ocf:heartbeat:IPaddr2` works without the package that provides it.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -8,27 +8,27 @@ use crate::terms::{AgentName, Standard};
 
 use super::Place;
 
-/// Why there is no file for an agent.
+/// Why an agent cannot be located or used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotFound {
-    /// The name could lead out of the directory of agents.
+    /// The name could escape the agent directory.
     #[error("'{0}' is not a name of an agent: letters, digits, '-', '_', '.', '@' and ':' are")]
     BadName(String),
-    /// No file where one is looked for.
+    /// The file does not exist.
     #[error("{}: No such file or directory", .0.display())]
     Missing(PathBuf),
-    /// Anybody may write it, so running it as root would make anybody root.
+    /// The file is world-writable, so running it as root would give any user root access.
     #[error("{}: writable by everybody, so it is not run; chmod o-w it", .0.display())]
     Unsafe(PathBuf),
-    /// No convention for this class.
+    /// The resource class is not supported.
     #[error("class '{0}' is not supported: ocf, systemd, lsb, service and stonith are")]
     Class(String),
 }
 
-/// Providers in whose place our own agents may stand.
+/// Providers for which built-in agents may be substituted.
 const REPLACED: [&str; 2] = ["heartbeat", "pacemaker"];
 
-/// The file of an `ocf` or `lsb` agent.
+/// Returns the path of an `ocf` or `lsb` agent.
 pub fn find(place: &Place, agent: &AgentName) -> Result<PathBuf, NotFound> {
     let provider = agent.provider.as_deref().unwrap_or("heartbeat");
     for name in [provider, &agent.kind] {
@@ -46,7 +46,7 @@ pub fn find(place: &Place, agent: &AgentName) -> Result<PathBuf, NotFound> {
     pick(candidates)
 }
 
-/// The file of a fence agent.
+/// Returns the path of a fence agent.
 pub fn find_fence(place: &Place, agent: &str) -> Result<PathBuf, NotFound> {
     if !safe_name(agent) {
         return Err(NotFound::BadName(agent.to_owned()));
@@ -70,7 +70,7 @@ fn ocf_candidates(place: &Place, provider: &str, kind: &str) -> Vec<PathBuf> {
 fn pick(candidates: Vec<PathBuf>) -> Result<PathBuf, NotFound> {
     let found = candidates.iter().find(|path| path.exists());
     let Some(path) = found else {
-        // The first one is where people expect it.
+        // Report the first candidate, which is the standard location.
         return Err(NotFound::Missing(
             candidates.into_iter().next().unwrap_or_default(),
         ));

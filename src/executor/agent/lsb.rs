@@ -1,4 +1,4 @@
-//! Init scripts: three actions, no parameters, exit statuses of their own. // rules/cluster §14.2
+//! LSB init scripts: three actions, no parameters, and their own exit codes. // rules/cluster §14.2
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::terms::Verb;
 
 use super::Place;
 
-/// The run that an invocation stands for.
+/// Builds the process specification for an invocation.
 pub fn spec(place: &Place, program: PathBuf, call: &Invocation) -> Spec {
     let verb = match &call.task {
         Verb::Monitor => "status",
@@ -58,14 +58,14 @@ fn header_field(script: &str, name: &str) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-/// The end of an init script.
+/// Converts an init script's termination to an outcome.
 pub fn outcome(ended: &Ended, program: &std::path::Path, timeout_ms: u64, status: bool) -> Outcome {
     super::outcome(ended, program, timeout_ms, |code| {
         (exit(code, status), None)
     })
 }
 
-/// Its exit status in OCF's numbers.
+/// Maps an LSB exit code to an OCF exit code.
 fn exit(code: i32, status: bool) -> i32 {
     match (status, code) {
         (true, 0) => 0,

@@ -1,16 +1,16 @@
-//! What an agent says of itself, read from the XML that its `meta-data` action prints. Agents are careless with
-//! it: a value may carry blanks, a flag may be missing, a `DOCTYPE` is usual.
+//! Parses the XML that an agent's `meta-data` action prints. The parser is lenient: values may
+//! contain extra whitespace, flags may be missing, and a `DOCTYPE` is common.
 
 use crate::executor::types::{Metadata, Parameter};
 use crate::terms::text;
 use crate::xml::{self, Element, Limits, Node, ReadError, write};
 
-/// Reads metadata.
+/// Parses agent metadata.
 pub fn parse(output: &str) -> Result<Metadata, ReadError> {
     Ok(read(&root(output)?))
 }
 
-/// The document of an agent; noise before it is skipped, since some agents log to standard output.
+/// Parses the metadata document. Leading text is skipped, since some agents log to standard output.
 pub fn root(output: &str) -> Result<Element, ReadError> {
     let start = output
         .find("<?xml")
@@ -84,8 +84,8 @@ pub(super) fn generate(
     format!("<?xml version=\"1.0\"?>\n{}", write::pretty(&root))
 }
 
-/// What must be set and is not. Fence agents call old and new name of a parameter required: either will do, and the
-/// new one is what is asked for.
+/// Returns the required parameters that are not set. Fence agents mark both the deprecated and the
+/// current name as required: either is accepted, and the current one is reported.
 pub fn missing<'a>(metadata: &'a Metadata, given: &[&str]) -> Vec<&'a str> {
     let parameters = &metadata.parameters;
     let is_old = |name: &str| {
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_matters_is_read() {
+    fn parses_parameters_and_actions() {
         let text = r#"<?xml version="1.0"?>
 <!DOCTYPE resource-agent SYSTEM "ra-api-1.dtd">
 <resource-agent name="x" version="1.0"><version>1.1</version>
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_name_does_for_the_new_one() {
+    fn deprecated_name_satisfies_required_parameter() {
         let text = r#"<resource-agent name="fence_x"><parameters>
 <parameter name="ip" required="1" obsoletes="ipaddr"/><parameter name="ipaddr" required="1" deprecated="1"/>
 <parameter name="key" required="1"/></parameters></resource-agent>"#;

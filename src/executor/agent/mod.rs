@@ -1,7 +1,11 @@
-//! Calling conventions: how an action of a resource becomes a run of a program, and its end an outcome.
-//! Enters: `Invocation`s, and a `Place` that says where agents, tools and secrets of this node are.
-//! Leaves: `process::Spec` on the way in, `Outcome` and `Metadata` on the way out.
-//! May touch: files of agents and secrets, to find them; systemd, over D-Bus.
+//! Agent calling conventions: maps a resource action to a process, and its termination to an
+//! outcome.
+//!
+//! Inputs: `Invocation`s, and a `Place` with this node's paths of agents, tools and secrets.
+//!
+//! Outputs: a `process::Spec` before the run; an `Outcome` or `Metadata` after it.
+//!
+//! Side effects: looks up agent and secret files; calls systemd over D-Bus.
 
 pub mod find;
 pub(crate) mod inherited;
@@ -17,29 +21,29 @@ use crate::terms::{ExecStatus, NodeName, OcfExit, span};
 
 use super::types::Outcome;
 
-/// Where the agents of this node find what they need.
+/// Paths and environment for the agents on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
     /// This node.
     pub node: NodeName,
     /// `OCF_ROOT`, usually `/usr/lib/ocf`.
     pub ocf_root: PathBuf,
-    /// Our own agents, as `agents::install` lays them out.
+    /// The built-in agents, as laid out by `agents::install`.
     pub own_agents: PathBuf,
-    /// Links of the tools (`crm_attribute`, ...): first in PATH, and `HA_SBIN_DIR`.
+    /// Directory of tool links (`crm_attribute`, ...). It is first in PATH and is `HA_SBIN_DIR`.
     pub tools: PathBuf,
     /// State files of agents (`HA_RSCTMP`), emptied at boot.
     pub rsctmp: PathBuf,
     /// Secrets: `RSC/PARAM` and `RSC/PARAM.sign`.
     pub secrets: PathBuf,
-    /// Directories with fence agents, in this order.
+    /// Fence agent directories, in search order.
     pub fence_agents: Vec<PathBuf>,
-    /// Address of the bus where systemd is; the system bus if not given.
+    /// D-Bus address of systemd; the system bus if unset.
     pub bus: Option<String>,
-    /// Where drop-ins of units are put: `/run/systemd/system`.
+    /// Directory for unit drop-ins: `/run/systemd/system`.
     pub units: PathBuf,
-    /// More variables for every agent, such as the socket by which tools find this node's daemon.
-    /// They override the defaults of `HOME` and `PATH`.
+    /// Additional variables for every agent, such as the path of the daemon's socket. They override
+    /// the defaults of `HOME` and `PATH`.
     pub extra_env: Vec<(String, String)>,
 }
 
@@ -50,7 +54,8 @@ impl Place {
         format!("{tools}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
     }
 
-    /// The same for the last stop of an address: what is left of a resource is found by the node's name and killed meanwhile.
+    /// Returns a copy with a different node name, for the emergency stop of an address. Leftover
+    /// processes are being killed by node name at the same time, and the stop must survive that.
     pub fn spared(&self) -> Self {
         Self {
             node: NodeName::from(format!("{} lets go", self.node)),
@@ -59,7 +64,8 @@ impl Place {
     }
 }
 
-/// The end of a program in the executor's words; `exited` maps its exit status. // rules/cluster §14.4
+/// Converts a process termination to an outcome; `exited` maps the exit code.
+/// // rules/cluster §14.4
 pub(super) fn outcome(
     ended: &Ended,
     program: &std::path::Path,
@@ -95,7 +101,7 @@ pub(super) fn outcome(
         How::CannotExec(number, text) => {
             let (status, rc) = cannot_exec(*number);
             let mut reason = format!("{}: {text}", program.display());
-            // The system says the same of a script whose interpreter is missing.
+            // The kernel also returns ENOENT for a script whose interpreter is missing.
             if *number == ENOENT && program.exists() {
                 reason.push_str(" (the interpreter in its first line is missing)");
             }
@@ -108,7 +114,7 @@ pub(super) fn outcome(
 
 const ENOENT: i32 = rustix::io::Errno::NOENT.raw_os_error();
 
-/// What it means that a program cannot be executed.
+/// Maps an exec error to an execution status and exit code.
 pub(super) fn cannot_exec(number: i32) -> (ExecStatus, OcfExit) {
     use rustix::io::Errno;
     match Errno::from_raw_os_error(number) {

@@ -1,5 +1,6 @@
-//! OCF agents: the action is the only argument, parameters are environment variables, the exit status is the
-//! answer, and a marked line on standard error says why. // rules/cluster §14.2, §14.3
+//! OCF agents: the action is the only argument, parameters are environment variables, the exit code
+//! is the result, and a prefixed line on standard error gives the exit reason.
+//! // rules/cluster §14.2, §14.3
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,10 +10,10 @@ use crate::process::{Ended, Kill, Spec};
 
 use super::Place;
 
-/// What an agent writes before its reason.
+/// Prefix of an agent's exit reason.
 pub const REASON_PREFIX: &str = "ocf-exit-reason:";
 
-/// The run that an invocation stands for. Secrets are in its parameters already.
+/// Builds the process specification for an invocation whose secrets are already resolved.
 pub fn spec(place: &Place, program: PathBuf, call: &Invocation) -> Spec {
     let mut spec = Spec::new(program).arg(call.task.as_str());
     for (name, value) in environment(place, call) {
@@ -27,7 +28,7 @@ pub fn spec(place: &Place, program: PathBuf, call: &Invocation) -> Spec {
     spec
 }
 
-/// The whole environment of an agent.
+/// Returns the OCF environment of an agent.
 pub fn environment(place: &Place, call: &Invocation) -> Vec<(String, String)> {
     let provider = call.agent.provider.as_deref().unwrap_or_default();
     let fixed = [
@@ -43,7 +44,7 @@ pub fn environment(place: &Place, call: &Invocation) -> Vec<(String, String)> {
         ("OCF_RESOURCE_INSTANCE", call.rsc.to_string()),
         ("OCF_RESOURCE_TYPE", call.agent.kind.clone()),
         ("OCF_RESOURCE_PROVIDER", provider.into()),
-        // Whose agent this is: found again when all that it left behind must be killed.
+        // Marks this node's agents so that their leftover processes can be found and killed.
         (NODE_MARK, place.node.to_string()),
     ];
     let fixed = fixed
@@ -65,20 +66,20 @@ pub const NODE_MARK: &str = "SYSTOLE_NODE";
 fn variable(name: &str) -> String {
     match name {
         "OCF_CHECK_LEVEL" => name.to_owned(),
-        // A hyphen cannot be read by a shell.
+        // Shell variable names cannot contain hyphens.
         meta if meta.starts_with("CRM_meta_") => format!("OCF_RESKEY_{}", meta.replace('-', "_")),
         plain => format!("OCF_RESKEY_{plain}"),
     }
 }
 
-/// The end of an OCF agent.
+/// Converts an OCF agent's termination to an outcome.
 pub fn outcome(ended: &Ended, program: &std::path::Path, timeout_ms: u64) -> Outcome {
     super::outcome(ended, program, timeout_ms, |code| {
         (code, exit_reason(&ended.stderr.text()))
     })
 }
 
-/// The text after the last mark, up to the end of its line.
+/// Returns the rest of the line after the last exit reason prefix.
 pub fn exit_reason(stderr: &str) -> Option<String> {
     let (_, after) = stderr.rsplit_once(REASON_PREFIX)?;
     let line = after.lines().next().unwrap_or_default().trim();
@@ -90,14 +91,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_reason_counts() {
+    fn last_exit_reason_wins() {
         let text = "x\nocf-exit-reason:first\nINFO: y\nocf-exit-reason:the last one\nmore\n";
         assert_eq!(exit_reason(text).as_deref(), Some("the last one"));
         assert_eq!(exit_reason("nothing"), None);
     }
 
     #[test]
-    fn names_of_variables() {
+    fn maps_parameters_to_variable_names() {
         assert_eq!(variable("ip"), "OCF_RESKEY_ip");
         assert_eq!(variable("OCF_CHECK_LEVEL"), "OCF_CHECK_LEVEL");
         assert_eq!(variable("CRM_meta_on-fail"), "OCF_RESKEY_CRM_meta_on_fail");

@@ -1,8 +1,8 @@
-//! Units of systemd, over D-Bus. (rules/cluster §14.2)
+//! systemd units, controlled over D-Bus. (rules/cluster §14.2)
 //!
-//! systemd answers at once that it has a *job* to start or stop a unit; how that went is said in a signal later, which is
-//! waited for. While the cluster runs a unit, a drop-in keeps systemd from restarting it by itself: that is for the cluster
-//! to decide, perhaps on another node.
+//! A start or stop request immediately returns a *job*, whose result arrives later in a signal.
+//! While the cluster manages a unit, a drop-in disables automatic restarts, because the cluster
+//! decides whether and where to recover it.
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -52,12 +52,14 @@ trait Unit {
     fn condition_result(&self) -> zbus::Result<bool>;
 }
 
-/// The action by which a unit is ended that does not stop: no agent has it, only the stop deadline asks for it.
+/// Internal action that kills a unit that does not stop. No agent implements it; it is used only at
+/// the stop deadline.
 pub const KILL: &str = "kill";
 
 const SIGKILL: i32 = 9;
 
-/// Whether an agent is a unit of systemd: `service` means an init script if there is one of that name.
+/// Whether an agent is a systemd unit. For class `service`, an init script of that name takes
+/// precedence.
 pub fn is_unit(agent: &AgentName) -> bool {
     let script = || std::path::Path::new("/etc/init.d").join(&agent.kind);
     match agent.standard() {
@@ -67,13 +69,13 @@ pub fn is_unit(agent: &AgentName) -> bool {
     }
 }
 
-/// What a unit's agent would say of itself: there is nothing to set.
+/// Generates the metadata of a unit, which has no parameters.
 pub fn metadata_text(agent: &AgentName) -> String {
     let text = format!("systemd unit {}", agent.kind);
     super::metadata::generate(&agent.kind, "systemd", (&text, &text), ("100s", "60s"))
 }
 
-/// Does one action of a unit.
+/// Runs one action on a unit.
 pub async fn run(place: &Place, call: &Invocation, stop: impl Future<Output = ()>) -> Outcome {
     let begun = Mono::now();
     let limit = Duration::from_millis(call.timeout_ms);
@@ -127,7 +129,8 @@ async fn act(place: &Place, call: &Invocation, unit: &str) -> zbus::Result<Outco
             Ok(outcome)
         }
         Verb::Stop => {
-            // The drop-in says that the unit stops after the cluster. While that is being stopped, too, one would wait for the other.
+            // The drop-in orders the unit's stop after the cluster's. If the cluster is stopping
+            // too, they would deadlock.
             release(place, &manager, unit).await?;
             // A unit stays active when its file is broken or removed, and can still be stopped.
             let proxy = self::unit(&bus, &manager, unit).await?;
@@ -143,7 +146,7 @@ async fn act(place: &Place, call: &Invocation, unit: &str) -> zbus::Result<Outco
                 .await?
                 .active_state()
                 .await?;
-            // systemd forgets units that have ended, and kills none that it does not know.
+            // systemd unloads inactive units and cannot kill a unit that is not loaded.
             if Activity::of(&state) == Activity::Ended {
                 return Ok(Outcome::done(0));
             }
@@ -165,7 +168,7 @@ async fn act(place: &Place, call: &Invocation, unit: &str) -> zbus::Result<Outco
     }
 }
 
-/// The unit's whole name: a service if nothing else is said.
+/// Returns the full unit name. The default suffix is `.service`.
 fn unit_name(kind: &str) -> String {
     const SUFFIXES: [&str; 11] = [
         ".service",
@@ -187,7 +190,7 @@ fn unit_name(kind: &str) -> String {
     }
 }
 
-/// systemd calls that a success.
+/// Returns the failure for a start skipped by an unmet condition, which systemd reports as success.
 fn skipped(unit: &str) -> Outcome {
     let why = format!(
         "systemd did not start {unit}: a condition in its file is not met; `systemctl status {unit}` names it"
@@ -195,13 +198,13 @@ fn skipped(unit: &str) -> Outcome {
     Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why)
 }
 
-/// What the state of a unit comes to.
+/// Classification of a unit's `ActiveState`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Activity {
     Runs,
     OnItsWay,
     Ended,
-    /// A word of a newer systemd.
+    /// A state added by a newer systemd.
     Unknown,
 }
 
@@ -239,9 +242,9 @@ async fn load_error(unit: &UnitProxy<'_>, name: &str) -> zbus::Result<Option<Out
     Ok(Some(error))
 }
 
-/// Starts or stops, and waits for the end of the job.
+/// Starts or stops a unit and waits for the job to finish.
 async fn job(manager: &ManagerProxy<'_>, verb: &str, unit: &str) -> zbus::Result<Outcome> {
-    // Listening comes first: a job may end before its name is known here.
+    // Subscribe first: the job may finish before its path is returned.
     manager.subscribe().await.or_else(already)?;
     let mut ends = manager.receive_job_removed().await?;
     let job = if verb == "start" {
@@ -270,7 +273,7 @@ async fn job(manager: &ManagerProxy<'_>, verb: &str, unit: &str) -> zbus::Result
     Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why))
 }
 
-/// Subscribing twice is no trouble.
+/// Ignores the error for a repeated subscription.
 fn already(error: zbus::Error) -> zbus::Result<()> {
     match &error {
         zbus::Error::MethodError(name, _, _)
@@ -282,14 +285,15 @@ fn already(error: zbus::Error) -> zbus::Result<()> {
     }
 }
 
-/// Runs, runs not, or is on its way: then it is asked again until it is not.
+/// Reports whether the unit is active, polling while it is in a transitional state.
 async fn monitor(
     bus: &zbus::Connection,
     manager: &ManagerProxy<'_>,
     name: &str,
     timeout_ms: u64,
 ) -> zbus::Result<Outcome> {
-    // Gap: on its way for longer than this is only reported as timed out, not as pending before.
+    // Limitation: a unit that stays in a transitional state is reported as timed out, never as
+    // pending.
     let pause = Duration::from_millis(2_000.min(timeout_ms / 10).max(10));
     let unit = unit(bus, manager, name).await?;
     loop {
@@ -320,7 +324,7 @@ fn drop_in(place: &Place, unit: &str) -> PathBuf {
         .join("50-pacemaker.conf")
 }
 
-/// Tells systemd that the unit is the cluster's now.
+/// Installs the drop-in that marks the unit as cluster-controlled.
 async fn control(place: &Place, manager: &ManagerProxy<'_>, unit: &str) -> zbus::Result<()> {
     let mut text = format!(
         "[Unit]\nDescription=Cluster Controlled {unit}\nBefore=pacemaker.service pacemaker_remote.service systole.service systole-remote.service\n"
@@ -347,8 +351,9 @@ async fn control(place: &Place, manager: &ManagerProxy<'_>, unit: &str) -> zbus:
     }
 }
 
-/// The drop-in has a start wait for the end of a stop of the cluster, which waits for the end of that start: so it goes, and
-/// systemd looks again at what waits for what. Never ends well: the start does.
+/// Removes the drop-in if the cluster service begins to stop during a start. The drop-in makes the
+/// start wait for the cluster's stop, which waits for the start; removing it makes systemd
+/// re-evaluate the ordering. Returns only on error.
 async fn release_when_leaving(
     place: &Place,
     bus: &zbus::Connection,
@@ -366,15 +371,15 @@ async fn release_when_leaving(
     }
 }
 
-/// And that it is systemd's again.
+/// Removes the drop-in, returning control of the unit to systemd.
 async fn release(place: &Place, manager: &ManagerProxy<'_>, unit: &str) -> zbus::Result<()> {
     let file = drop_in(place, unit);
     if tokio::fs::remove_file(&file).await.is_err() {
-        // It was not started by us.
+        // The cluster did not start this unit.
         return Ok(());
     }
     if let Some(folder) = file.parent() {
-        // Others may have drop-ins of their own in it.
+        // The directory may contain other drop-ins.
         let _ = tokio::fs::remove_dir(folder).await;
     }
     manager.reload().await

@@ -1,4 +1,4 @@
-//! Small real agents with bad habits, run by a real executor.
+//! Tests that run small misbehaving agents in a real executor.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -21,7 +21,8 @@ impl Lab {
     fn guarded_by(guard: Option<Guard>) -> Self {
         let dir = tempfile::tempdir().expect("temporary directory");
         let root = dir.path();
-        // What is left of a resource is found by the names of node and resource, on the whole machine.
+        // Leftover processes are found machine-wide by node and resource name, so the name must be
+        // unique.
         let node = format!("lab-{}", root.display());
         std::fs::create_dir_all(root.join("ocf/resource.d/test")).expect("writable");
         let place = Place {
@@ -110,7 +111,7 @@ impl Lab {
         }
     }
 
-    /// Status, exit status and reason of a stop (which needs no metadata).
+    /// Runs a stop, which needs no metadata, and returns its status, exit code and reason.
     async fn stop(&mut self, agent: &str, timeout_ms: u64) -> (ExecStatus, i32, String) {
         self.order(agent, "r_stop_0", timeout_ms).await;
         let execution = self.result().await;
@@ -118,9 +119,9 @@ impl Lab {
     }
 }
 
-/// A connection is made by the daemon, whatever agent of that name there is.
+/// The daemon makes the connection, even if an agent of that name is installed.
 #[tokio::test]
-async fn a_connection_to_a_remote_node_is_not_its_agents_affair() {
+async fn remote_connection_ignores_installed_agent() {
     let mut lab = Lab::new();
     let folder = lab.dir.path().join("ocf/resource.d/pacemaker");
     std::fs::create_dir_all(&folder).expect("writable");
@@ -146,9 +147,9 @@ async fn a_connection_to_a_remote_node_is_not_its_agents_affair() {
     assert_eq!(restart.0, " server port ");
 }
 
-/// Agents from before OCF 1.1 know no `reload-agent`, and answer it with "not implemented".
+/// Agents older than OCF 1.1 return "not implemented" for `reload-agent`.
 #[tokio::test]
-async fn an_agent_is_reloaded_by_the_name_that_it_knows() {
+async fn reload_uses_action_name_from_metadata() {
     let mut lab = Lab::new();
     for (agent, action) in [("old", "reload"), ("new", "reload-agent")] {
         let text = format!(
@@ -164,7 +165,7 @@ async fn an_agent_is_reloaded_by_the_name_that_it_knows() {
 }
 
 #[tokio::test]
-async fn environment_result_and_numbers() {
+async fn passes_environment_and_reports_result_and_call_id() {
     let mut lab = Lab::new();
     let text = "#!/bin/sh\n[ \"$1\" = meta-data ] && exit 3\n\
         env > \"$HA_RSCTMP/env\"; echo \"ocf-exit-reason:word is $OCF_RESKEY_word\" >&2; exit 255\n";
@@ -197,7 +198,7 @@ async fn environment_result_and_numbers() {
 }
 
 #[tokio::test]
-async fn an_agent_that_hangs() {
+async fn hanging_agent_times_out() {
     let mut lab = Lab::new();
     lab.agent("hang", "#!/bin/sh\nsleep 1000 & wait\n", 0o755);
     let reason = "Resource agent did not complete within 300ms".to_owned();
@@ -208,7 +209,7 @@ async fn an_agent_that_hangs() {
 }
 
 #[tokio::test]
-async fn an_agent_that_prints_a_hundred_megabytes() {
+async fn handles_100_mb_of_agent_output() {
     let mut lab = Lab::new();
     let text = "#!/bin/sh\nhead -c 100000000 /dev/zero\nhead -c 1000000 /dev/zero >&2\n\
         echo ocf-exit-reason:tired >&2\nexit 1\n";
@@ -220,7 +221,7 @@ async fn an_agent_that_prints_a_hundred_megabytes() {
 }
 
 #[tokio::test]
-async fn agents_that_cannot_be_run() {
+async fn reports_agents_that_cannot_be_run() {
     let mut lab = Lab::new();
     let dir = lab.dir.path().join("ocf/resource.d/test");
     let path = |name: &str| dir.join(name).display().to_string();
@@ -254,7 +255,7 @@ async fn agents_that_cannot_be_run() {
 }
 
 #[tokio::test]
-async fn an_agent_that_is_killed_and_one_that_leaves_a_fork() {
+async fn handles_signaled_agent_and_background_child() {
     let mut lab = Lab::new();
     lab.agent("suicidal", "#!/bin/sh\nkill -SEGV $$\n", 0o755);
     let reason = "Resource agent interrupted by Segmentation fault signal".to_owned();
@@ -302,7 +303,7 @@ async fn a_stop_does_not_wait_for_a_hanging_monitor() {
 }
 
 #[tokio::test]
-async fn everything_left_of_a_resource_can_be_killed() {
+async fn kill_all_kills_leftover_processes() {
     let mut lab = Lab::new();
     let text =
         "#!/bin/sh\nsetsid sleep 1000 </dev/null >/dev/null 2>&1 &\necho $! > \"$HA_RSCTMP/pid\"\n";
@@ -326,7 +327,7 @@ async fn everything_left_of_a_resource_can_be_killed() {
 }
 
 #[tokio::test]
-async fn an_address_is_let_go_while_all_else_is_killed() {
+async fn emergency_address_stop_survives_kill_all() {
     let mut lab = Lab::new();
     let text = "#!/bin/sh\n[ \"$1\" = stop ] && sleep 0.3 && touch \"$HA_RSCTMP/gone\"\nexit 0\n";
     lab.agent("IPaddrSlow", text, 0o755);
@@ -360,7 +361,7 @@ async fn agents_of_a_crashed_daemon_are_found() {
     assert_eq!(process::kill_leftovers(&register), 1);
     let ended = run.await.expect("no panic");
     assert_eq!(ended.how, How::Signaled(9));
-    // A number that is another process's by now is left alone.
+    // A PID that has been reused by another process is not killed.
     std::fs::write(register.join(std::process::id().to_string()), "1").expect("writable");
     assert_eq!(process::kill_leftovers(&register), 0);
 }

@@ -1,14 +1,15 @@
-//! What is told of operations: that one is about to begin, how it ended, that it never will. // rules/cluster §13.1
+//! Builds operation reports: pending, completed, cancelled and not executed. // rules/cluster §13.1
 
 use super::*;
 
-/// Whether an operation is told of before it begins.
+/// Whether an operation is reported as pending before it starts.
 pub(super) fn is_announced(order: &Order) -> bool {
     order.pending == Pending::Report && order.recordable() && !seeded(Bug::StartUnrecorded)
 }
 
-/// Tells that an operation is about to begin; whether it must wait until that is written.
-/// The time in it is when it was told, so that others see for how long it has been under way.
+/// Reports an operation as pending, and returns whether it must wait for that entry to be
+/// committed. The entry carries the report time, so that readers can see how long it has been
+/// pending.
 pub(super) fn report_pending(
     order: &Order,
     call_id: i64,
@@ -23,7 +24,7 @@ pub(super) fn report_pending(
     execution.ticket = call_id;
     execution.digests = digests::digests(order, None);
     effects.push(Effect::Report(Box::new(Report::Pending(execution))));
-    // A stop takes away: it can do no harm that the record would prevent.
+    // A stop only deactivates, so it can do no harm that the entry would prevent.
     order.changes_state() && order.op.task != Verb::Stop
 }
 
@@ -36,7 +37,8 @@ pub(super) fn withdrawn(op: OpKey, key: TransitionKey) -> Effect {
     Effect::Report(Box::new(Report::Withdrawn { op, key }))
 }
 
-/// The end of what nothing is recorded of: whatever has its id in the CIB is of something earlier, and goes with it.
+/// Reports the cancellation of an operation without a recorded result. Any CIB entry with its id
+/// belongs to an earlier operation and is removed too.
 pub(super) fn cancelled_unrecorded(op: OpKey, by: TransitionKey) -> Effect {
     Effect::Report(Box::new(Report::Cancelled {
         op,
@@ -63,7 +65,8 @@ pub(super) fn execution(
     last_rc_change_s: Option<i64>,
     times: Option<(u64, u64)>,
 ) -> Execution {
-    // An error with an exit status that has a meaning of its own is that status. // rules/cluster §13.1
+    // An error with an exit code that denotes a resource state is recorded as done.
+    // // rules/cluster §13.1
     let status = match (outcome.status, outcome.rc.0) {
         (ExecStatus::Error, 7 | 8 | 190 | 191) => ExecStatus::Done,
         (status, _) => status,
@@ -97,7 +100,7 @@ pub(super) fn execution(
     execution
 }
 
-/// `reload` is recorded as `start` if done, else as `monitor`. // rules/cluster §13.1
+/// `reload` is recorded as `start` if it succeeded, otherwise as `monitor`. // rules/cluster §13.1
 fn recorded_op(order: &Order, status: ExecStatus, rc: OcfExit) -> OpKey {
     let task = match &order.op.task {
         Verb::Reload | Verb::ReloadAgent if status == ExecStatus::Done && rc == OcfExit::OK => {
@@ -112,7 +115,8 @@ fn recorded_op(order: &Order, status: ExecStatus, rc: OcfExit) -> OpKey {
     }
 }
 
-/// A lock is kept by a successful stop and by a probe that found nothing, and ends with anything else.
+/// A successful stop and a probe that finds the resource stopped keep the shutdown lock; any other
+/// result clears it.
 fn shutdown_lock(order: &Order, rc: OcfExit) -> Option<i64> {
     match (&order.op.task, rc.0) {
         (Verb::Stop, 0) => order.shutdown_lock,

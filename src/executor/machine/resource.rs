@@ -1,4 +1,4 @@
-//! One resource on this node: what runs, what waits for its turn behind it, and what is repeated.
+//! Per-resource executor state: the running operation, the queue, and recurring operations.
 
 use super::*;
 
@@ -8,43 +8,45 @@ pub(super) struct Resource {
     pub(super) running: Option<Running>,
     pub(super) recurring: BTreeMap<OpKey, Recurring>,
     pub(super) memory: Memory,
-    /// Of an address: the last order that began, as the model for a stop without a command.
+    /// For an address: the last command that started, used as the template for a stop without a
+    /// command.
     pub(super) last_order: Option<Box<Order>>,
 }
 
-/// Something that waits for its turn.
+/// A queued operation.
 #[derive(Debug)]
 pub(super) struct Op {
     pub(super) order: Order,
     pub(super) call_id: i64,
-    /// Place among all resources.
+    /// Position in the queue order across all resources.
     pub(super) turn: u64,
     pub(super) queued: Mono,
     pub(super) entry: Entry,
-    /// Never: it was decided before this was known.
+    /// An unrecorded stop that the coordinator did not know about. If set, this operation never
+    /// runs.
     pub(super) unaware_of: Option<OpKey>,
-    /// Not before its start delay is over; counted from its arrival at the head.
+    /// End of the start delay, which counts from when the operation reaches the head of the queue.
     pub(super) not_before: Option<Mono>,
-    /// Its start delay is over; what it waits for now is not time.
+    /// Whether the start delay has elapsed, so that no timer is needed.
     pub(super) waited: bool,
-    /// A later run of a recurring operation.
+    /// Whether this is a repeat run of a recurring operation.
     pub(super) again: bool,
 }
 
-/// The pending entry of something that waits for its turn.
+/// State of a queued operation's pending entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Entry {
-    /// To be told of when all that was ordered before has ended: its result has the same id in the CIB, and would take the
-    /// entry away.
+    /// To be reported once all earlier operations have finished. Their results use the same CIB id
+    /// and would overwrite the entry.
     Due,
-    /// It is told, and has to be written before the operation begins.
+    /// Reported, and must be committed before the operation starts.
     Awaited,
-    /// Nothing is waited for.
+    /// The operation does not need to wait.
     Settled,
 }
 
 impl Entry {
-    /// Of something that is queued now.
+    /// Returns the initial state for a newly queued command.
     pub(super) fn of(order: &Order) -> Self {
         match is_announced(order) {
             true => Self::Due,
@@ -58,7 +60,7 @@ pub(super) struct Running {
     pub(super) run: RunId,
     pub(super) op: Op,
     pub(super) queue_ms: u64,
-    /// Its result is nobody's any more.
+    /// Whether the result is to be discarded.
     pub(super) dropped: bool,
 }
 
@@ -77,7 +79,8 @@ impl Op {
         }
     }
 
-    /// All before it has ended: it is told of, if somebody has to know.
+    /// Reports the pending entry, if one is required. Called once all earlier operations have
+    /// finished.
     pub(super) fn announce(&mut self, now_s: i64, effects: &mut Vec<Effect>) {
         self.entry = match report_pending(&self.order, self.call_id, now_s, effects) {
             true => Entry::Awaited,
@@ -85,7 +88,8 @@ impl Op {
         };
     }
 
-    /// At the head of its queue: may it run? Its start delay is counted from here.
+    /// Whether the operation at the head of its queue may run. The first call begins its start
+    /// delay.
     pub(super) fn ready(&mut self, now: Mono) -> bool {
         let delay = self.order.start_delay_ms();
         if self.not_before.is_none() && delay > 0 && !self.again {
@@ -97,7 +101,7 @@ impl Op {
 }
 
 impl Resource {
-    /// Whether what was ordered with this key runs, waits or is repeated here.
+    /// Whether the operation with this key is running, queued or recurring.
     pub(super) fn is_at_it(&self, key: &TransitionKey) -> bool {
         let running = self.running.as_ref().filter(|running| !running.dropped);
         let mut once = running.map(|r| &r.op).into_iter().chain(&self.queue);
@@ -105,7 +109,8 @@ impl Resource {
         once.any(|op| op.order.key == *key) || repeated.any(|r| r.order.key == *key)
     }
 
-    /// Whether an operation that is done once, and came after this call, has been told of and has not ended.
+    /// Whether a non-recurring operation newer than this call has been reported as pending and has
+    /// not finished.
     pub(super) fn has_announced_after(&self, call_id: i64) -> bool {
         let running = self.running.as_ref().map(|running| &running.op);
         let mut ops = running.into_iter().chain(&self.queue);
@@ -115,13 +120,13 @@ impl Resource {
         })
     }
 
-    /// Nothing runs, waits or is repeated.
+    /// Whether no operation is running, queued or recurring.
     pub(super) fn is_idle(&self) -> bool {
         self.running.is_none() && self.queue.is_empty() && self.recurring.is_empty()
     }
 
-    /// A new recurring operation, or one that is merged into the one that runs; false when nothing is to be
-    /// queued now.
+    /// Adds a recurring operation, or merges it into the existing one. Returns true if it was
+    /// merged and may be due now.
     pub(super) fn take_recurring(
         &mut self,
         now: Now,
@@ -157,7 +162,8 @@ impl Resource {
         false
     }
 
-    /// All recurring operations end, also one that runs: what comes next must not wait for a monitor.
+    /// Cancels all recurring operations, including a running one, so that the next operation does
+    /// not wait for a monitor.
     pub(super) fn cancel_recurring(&mut self, effects: &mut Vec<Effect>) {
         for (op, recurring) in std::mem::take(&mut self.recurring) {
             self.drop_recurring(&op, effects);
@@ -254,7 +260,7 @@ fn invocation(order: &Order) -> Invocation {
 }
 
 fn device_task(order: &Order) -> DeviceTask {
-    // The device's own limit for its monitor goes before the operation's. // rules/cluster §14.2
+    // The device's own monitor timeout overrides the operation's. // rules/cluster §14.2
     let own = order
         .param("pcmk_monitor_timeout")
         .filter(|_| order.recurring());

@@ -1,4 +1,4 @@
-//! These events, then these effects, as text.
+//! Executor tests: each feeds in events and compares the effects as text.
 
 use super::*;
 use crate::executor::Parameter;
@@ -120,7 +120,7 @@ impl Play {
         })))
     }
 
-    /// An order whose beginning has to be recorded.
+    /// Returns a command that requires a pending entry.
     fn announced(&mut self, term: u64, op: &str) -> Event {
         let mut order = self.order(term, op, "");
         if let Event::Command(command) = &mut order
@@ -177,7 +177,7 @@ fn show_result(word: &str, x: &Execution) -> String {
 
 // rules/cluster §14.1
 #[test]
-fn one_at_a_time_per_resource_in_order_and_resources_side_by_side() {
+fn operations_are_serial_per_resource_and_parallel_across_resources() {
     let mut play = Play::new();
     assert_eq!(play.go(0, "a_start_0", ""), "run 1 a start");
     assert_eq!(play.go(1, "a_promote_0", ""), "");
@@ -204,7 +204,7 @@ fn one_at_a_time_per_resource_in_order_and_resources_side_by_side() {
 }
 
 #[test]
-fn recurring_is_told_at_first_and_on_change_and_ends_with_the_stop() {
+fn recurring_reports_first_and_changed_results_and_ends_on_stop() {
     let mut play = Play::new();
     assert_eq!(play.go(0, "a_monitor_10000", "p=1"), "run 1 a monitor p=1");
     assert_eq!(play.end(100, 1, 0), "result a_monitor_10000 #1 0:0 @1000");
@@ -239,7 +239,7 @@ fn recurring_is_told_at_first_and_on_change_and_ends_with_the_stop() {
 }
 
 #[test]
-fn the_same_recurring_again_is_merged() {
+fn duplicate_recurring_operation_is_merged() {
     let mut play = Play::new();
     play.go(0, "a_monitor_10000", "");
     assert_eq!(play.end(100, 1, 0), "result a_monitor_10000 #1 0:0 @1000");
@@ -252,8 +252,8 @@ fn the_same_recurring_again_is_merged() {
 }
 
 #[test]
-fn a_merged_order_brings_its_parameters() {
-    // Recorded with the digest of the old ones, it would be ordered again and again.
+fn merged_command_updates_parameters() {
+    // If recorded with the old parameters' digest, it would be rescheduled forever.
     let mut play = Play::new();
     play.go(0, "a_monitor_10000", "p=1");
     play.end(100, 1, 0);
@@ -264,7 +264,7 @@ fn a_merged_order_brings_its_parameters() {
 }
 
 #[test]
-fn cancel_of_waiting_running_and_unknown() {
+fn cancels_waiting_running_and_unknown_operations() {
     let mut play = Play::new();
     play.go(0, "a_monitor_10000", "");
     play.end(100, 1, 0);
@@ -290,7 +290,7 @@ fn cancel_of_waiting_running_and_unknown() {
 }
 
 #[test]
-fn what_never_worked_is_cancelled_whatever_is_recorded_under_its_id() {
+fn cancel_without_recorded_success_removes_any_entry_with_its_id() {
     let mut play = Play::new();
     play.go(0, "a_monitor_5000", "");
     play.end(100, 1, 1);
@@ -302,7 +302,7 @@ fn what_never_worked_is_cancelled_whatever_is_recorded_under_its_id() {
 }
 
 #[test]
-fn stop_has_the_parameters_of_the_start() {
+fn stop_uses_start_parameters() {
     let mut play = Play::new();
     play.go(0, "a_start_0", "ip=1.1.1.1");
     play.end(1, 1, 0);
@@ -313,7 +313,7 @@ fn stop_has_the_parameters_of_the_start() {
 }
 
 #[test]
-fn failures_bring_their_reason_and_successes_none() {
+fn only_failures_record_an_exit_reason() {
     let mut play = Play::new();
     play.go(0, "a_stop_0", "");
     let failed = Outcome {
@@ -351,7 +351,7 @@ fn start_delay_holds_the_queue_and_a_long_one_is_confirmed_at_once() {
 }
 
 #[test]
-fn what_waits_for_a_place_does_not_wake_anyone() {
+fn operation_waiting_for_a_slot_sets_no_timer() {
     let mut play = Play::new();
     play.go(0, "a_monitor_0", "");
     play.go(0, "b_monitor_0", "");
@@ -366,7 +366,7 @@ fn what_waits_for_a_place_does_not_wake_anyone() {
 
 // rules/cluster §13.5, §13.6
 #[test]
-fn a_node_that_acts_alone_tells_what_is_known() {
+fn quorum_loss_reports_known_results() {
     let mut play = Play::new();
     play.go(0, "a_start_0", "");
     play.at(
@@ -386,7 +386,7 @@ fn a_node_that_acts_alone_tells_what_is_known() {
          b_monitor_0 #3 0:7 @1000"
     );
     assert_eq!(play.machine.active(), [RscId::from("a")]);
-    // The failure has been dealt with.
+    // The failure has been recovered.
     play.go(10, "a_stop_0", "");
     play.end(11, 5, 0);
     assert_eq!(
@@ -424,7 +424,7 @@ fn nothing_is_started_without_a_lease() {
 
 // rules/cluster §13.3
 #[test]
-fn a_result_waits_for_metadata_that_nobody_has_yet() {
+fn result_waits_for_first_metadata_read() {
     let mut play = Play::new();
     play.metadata = true;
     assert_eq!(
@@ -465,7 +465,7 @@ fn a_result_waits_for_metadata_that_nobody_has_yet() {
 }
 
 #[test]
-fn a_node_that_leaves_starts_nothing_and_one_that_is_cut_off_kills() {
+fn leaving_rejects_starts_and_kill_all_kills_agents() {
     let mut play = Play::new();
     play.go(0, "a_stop_0", "");
     play.at(1, Event::Leaving);
@@ -478,7 +478,7 @@ fn a_node_that_leaves_starts_nothing_and_one_that_is_cut_off_kills() {
 }
 
 #[test]
-fn an_address_is_taken_away_even_when_agents_are_not_asked_any_more() {
+fn kill_all_still_stops_addresses() {
     let mut play = Play::new();
     play.go(0, "vip_start_0", "agent=ocf:heartbeat:IPaddr2 ip=10.0.0.1");
     play.at(
@@ -493,7 +493,7 @@ fn an_address_is_taken_away_even_when_agents_are_not_asked_any_more() {
 }
 
 #[test]
-fn the_guard_hears_of_a_start_before_it_runs() {
+fn guard_is_notified_before_start_runs() {
     let mut play = Play::new();
     play.guard = true;
     assert_eq!(
@@ -510,7 +510,7 @@ fn the_guard_hears_of_a_start_before_it_runs() {
 }
 
 #[test]
-fn what_was_not_looked_at_yet_is_neither_running_nor_gone() {
+fn guard_is_notified_only_of_conclusive_probes() {
     let mut play = Play::new();
     play.guard = true;
     play.go(0, "a_monitor_0", "");
@@ -549,7 +549,7 @@ fn forget(rsc: &str) -> Event {
 }
 
 #[test]
-fn what_somebody_waits_for_is_not_forgotten() {
+fn forget_keeps_awaited_operations() {
     let mut play = Play::new();
     play.go(0, "a_monitor_0", "");
     let agent = "ocf:heartbeat:Dummy".parse().expect("an agent");
@@ -578,7 +578,7 @@ fn what_somebody_waits_for_is_not_forgotten() {
 }
 
 #[test]
-fn a_start_that_runs_while_its_resource_is_forgotten_is_recorded_all_the_same() {
+fn start_running_during_forget_is_still_recorded() {
     let mut play = Play::new();
     play.go(0, "a_start_0", "");
     let agent = "ocf:heartbeat:Dummy".parse().expect("an agent");
@@ -613,7 +613,7 @@ fn reload_is_recorded_as_start() {
 }
 
 mod random {
-    //! Whatever happens, in whatever order.
+    //! Property tests with arbitrary event sequences.
 
     use proptest::prelude::*;
 
@@ -654,16 +654,16 @@ mod random {
         proptest::collection::vec(one, 1..60)
     }
 
-    /// What the outside sees of the executor.
+    /// The executor's externally visible state.
     struct World {
         play: Play,
         ms: u64,
         newest: u64,
-        /// Agents that run: resource, task, run.
+        /// Running agents, as (resource, run).
         running: Vec<(RscId, RunId)>,
-        /// Pending entries that nobody has answered.
+        /// Pending entries that have not been acknowledged.
         pending: Vec<i64>,
-        /// The newest operation of each resource whose beginning was told.
+        /// The newest operation of each resource that was reported as pending.
         told: BTreeMap<RscId, i64>,
     }
 
@@ -760,7 +760,7 @@ mod random {
 
     proptest! {
         #[test]
-        fn one_agent_per_resource_and_an_end_for_everything(moves in moves()) {
+        fn one_agent_per_resource_and_all_operations_finish(moves in moves()) {
             let mut world = World {
                 play: Play::new(),
                 ms: 0,
@@ -770,7 +770,8 @@ mod random {
                 told: BTreeMap::new(),
             };
             moves.iter().for_each(|step| world.play(step));
-            // When every pending entry is answered and every agent ends, nothing waits any more.
+            // Once every pending entry is acknowledged and every agent has exited, the executor is
+            // idle.
             for _ in 0..200 {
                 if !world.pending.is_empty() {
                     world.play(&Move::Written);
@@ -787,7 +788,7 @@ mod random {
 }
 
 #[test]
-fn a_connection_is_no_agent_and_is_watched_while_it_moves() {
+fn connection_runs_no_agent_and_is_monitored_during_migration() {
     let mut play = Play::new();
     let agent = "agent=ocf:pacemaker:remote";
     assert_eq!(play.go(0, "r_start_0", agent), "link 1 r_start_0");
@@ -799,7 +800,7 @@ fn a_connection_is_no_agent_and_is_watched_while_it_moves() {
         "link 2 r_monitor_10000"
     );
     assert_eq!(play.end(11, 2, 0), "result r_monitor_10000 #2 0:0 @1000");
-    // What is known need not be waited for.
+    // A known state change triggers the monitor immediately.
     assert_eq!(
         play.at(20, Event::Look("r".into())),
         "link 3 r_monitor_10000"
@@ -814,7 +815,7 @@ fn a_connection_is_no_agent_and_is_watched_while_it_moves() {
 }
 
 #[test]
-fn what_a_new_daemon_finds_running_is_active() {
+fn resource_found_running_by_probe_is_active() {
     let mut play = Play::new();
     let probe = "agent=ocf:heartbeat:IPaddr2 ip=10.0.0.1 CRM_meta_op_target_rc=7";
     play.go(0, "vip_monitor_0", probe);
@@ -827,7 +828,7 @@ fn what_a_new_daemon_finds_running_is_active() {
 }
 
 #[test]
-fn what_a_failed_start_left_is_stopped_as_it_was_started() {
+fn stop_after_failed_start_uses_its_parameters() {
     let mut play = Play::new();
     play.go(0, "a_start_0", "ip=1.1.1.1");
     play.end(1, 1, 0);

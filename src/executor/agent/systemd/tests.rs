@@ -1,4 +1,4 @@
-//! Against a manager that behaves as systemd does, on a bus of its own.
+//! Tests against a fake systemd manager on a private bus.
 #![expect(
     clippy::disallowed_types,
     reason = "what the interface macro writes has a map of properties, whose order no answer depends on"
@@ -15,7 +15,7 @@ use zbus::zvariant::ObjectPath;
 use super::*;
 use crate::terms::NodeName;
 
-/// A bus for one test; it ends with it.
+/// A private bus that lives as long as one test.
 struct Bus {
     daemon: Child,
     address: String,
@@ -28,7 +28,7 @@ impl Drop for Bus {
     }
 }
 
-/// Says aloud when there is no bus to test with; where everything must be there, it must be there.
+/// Starts a bus. If `dbus-daemon` is missing, prints a skip notice, or fails in CI.
 fn bus() -> Option<Bus> {
     #[expect(clippy::disallowed_methods, reason = "a bus needs no process group")]
     let mut command = Command::new("dbus-daemon");
@@ -56,14 +56,14 @@ fn bus() -> Option<Bus> {
     })
 }
 
-/// Units by name and their state; what was asked, in order.
+/// Unit states by name, and the requests received in order.
 #[derive(Clone, Default)]
 struct World {
     states: Arc<Mutex<BTreeMap<String, String>>>,
     asked: Arc<Mutex<Vec<String>>>,
-    /// Where drop-ins are: the cluster is being stopped, so a unit that has one waits for that.
+    /// The drop-in directory. The cluster is stopping, so a unit with a drop-in waits for it.
     drop_ins: PathBuf,
-    /// A unit whose start waits for the end of the cluster's stop.
+    /// A unit whose start is waiting for the cluster to stop.
     waits: Arc<Mutex<Option<String>>>,
 }
 
@@ -77,7 +77,7 @@ impl World {
         states.insert(unit.to_owned(), state.to_owned());
     }
 
-    /// Whether its drop-in has a unit wait for the cluster, which is being stopped.
+    /// Whether a drop-in makes the unit wait for the stopping cluster.
     fn is_held(&self, unit: &str) -> bool {
         self.drop_ins.join(format!("{unit}.d")).exists()
     }
@@ -99,7 +99,7 @@ fn path_of(unit: &str) -> String {
 }
 
 impl FakeManager {
-    /// How a job ends is in the unit's name.
+    /// Finishes a job. The unit's name selects the result.
     async fn end_job(
         &self,
         emitter: SignalEmitter<'_>,
@@ -124,7 +124,7 @@ impl FakeManager {
                 "done"
             }
         };
-        // The end of the job is told before its name is.
+        // The completion signal is sent before the job path is returned.
         FakeManager::job_removed(&emitter, 1, job.clone(), unit, result).await?;
         Ok(job.into())
     }
@@ -195,7 +195,7 @@ impl FakeManager {
 impl FakeUnit {
     #[zbus(property)]
     fn active_state(&self) -> String {
-        // What is on its way arrives when it has been asked for once.
+        // An activating unit becomes active after one query.
         let state = self.0.state(&self.1).unwrap_or_else(|| "inactive".into());
         if state == "activating" {
             self.0.set(&self.1, "active");
@@ -269,7 +269,7 @@ impl Lab {
         })
     }
 
-    /// Status, exit status and reason.
+    /// Runs an action and returns its status, exit code and reason.
     async fn run(&self, unit: &str, task: &str) -> (ExecStatus, i32, String) {
         let call = Invocation {
             agent: AgentName::new("systemd", None, unit),
@@ -291,7 +291,7 @@ impl Lab {
 }
 
 #[tokio::test]
-async fn started_looked_at_and_stopped() {
+async fn starts_monitors_and_stops_unit() {
     let Some(lab) = Lab::new().await else { return };
     let done = |rc: i32, reason: &str| (ExecStatus::Done, rc, reason.to_owned());
     assert_eq!(lab.run("web", "monitor").await, done(7, "inactive"));
@@ -310,9 +310,9 @@ async fn started_looked_at_and_stopped() {
     );
 }
 
-/// Each would wait for the other's end otherwise.
+/// The start and the cluster's stop would otherwise deadlock.
 #[tokio::test]
-async fn a_start_ends_although_the_cluster_is_being_stopped() {
+async fn start_completes_while_cluster_is_stopping() {
     let Some(lab) = Lab::new().await else { return };
     lab.world.set("systole.service", "deactivating");
     assert_eq!(lab.run("web", "start").await.1, 0);
@@ -320,7 +320,7 @@ async fn a_start_ends_although_the_cluster_is_being_stopped() {
 }
 
 #[tokio::test]
-async fn states_on_the_way_and_failures() {
+async fn monitor_handles_transitional_and_failed_states() {
     let Some(lab) = Lab::new().await else { return };
     lab.world.set("web.service", "activating");
     assert_eq!(lab.run("web", "monitor").await.1, 0);
@@ -335,7 +335,7 @@ async fn states_on_the_way_and_failures() {
 }
 
 #[tokio::test]
-async fn ends_of_jobs() {
+async fn maps_job_results() {
     let Some(lab) = Lab::new().await else { return };
     let (status, rc, reason) = lab.run("bad", "start").await;
     assert_eq!((status, rc), (ExecStatus::Error, 1));
@@ -351,7 +351,7 @@ async fn ends_of_jobs() {
     let (status, rc, reason) = lab.run("skipped", "start").await;
     assert_eq!((status, rc), (ExecStatus::Error, 1));
     assert!(reason.contains("a condition in its file"), "{reason}");
-    // One that has ended is not known any more.
+    // An inactive unit is no longer loaded.
     assert_eq!(lab.run("web", KILL).await.1, 0);
     assert!(
         !lab.world
@@ -371,7 +371,7 @@ async fn ends_of_jobs() {
 }
 
 #[tokio::test]
-async fn what_is_not_there() {
+async fn reports_missing_unit_action_and_bus() {
     let Some(lab) = Lab::new().await else { return };
     let (status, rc, reason) = lab.run("none", "start").await;
     assert_eq!((status, rc), (ExecStatus::NotInstalled, 5));

@@ -1,9 +1,9 @@
-//! Orders of one coordinator and of the next: what is taken, what waits for its record, what never begins.
+//! Tests for commands across coordinator changes: acceptance, pending entries, and rejection.
 
 use super::*;
 
 #[test]
-fn an_order_waits_until_it_is_recorded() {
+fn command_waits_for_its_pending_entry() {
     let mut play = Play::new();
     let start = play.announced(1, "a_start_0");
     assert_eq!(play.at(0, start), "pending a_start_0 #1");
@@ -29,12 +29,13 @@ fn an_order_waits_until_it_is_recorded() {
 }
 
 #[test]
-fn what_begins_is_told_when_all_before_it_has_ended() {
+fn pending_entry_is_reported_after_earlier_operations_finish() {
     let mut play = Play::new();
     let agent = "ocf:heartbeat:Dummy".parse().expect("agent");
     play.at(0, Event::Metadata(agent, None));
     assert_eq!(play.go(0, "a_monitor_0", ""), "run 1 a monitor");
-    // The result of the probe has the id of the pending start, and would take it away from whoever coordinates next.
+    // The probe's result has the same id as the pending start and would hide it from the next
+    // coordinator.
     let start = play.announced(1, "a_start_0");
     assert_eq!(play.at(10, start), "");
     assert_eq!(
@@ -51,7 +52,7 @@ fn what_begins_is_told_when_all_before_it_has_ended() {
 }
 
 #[test]
-fn orders_of_a_deposed_coordinator_never_begin() {
+fn commands_of_deposed_coordinator_never_start() {
     let mut play = Play::new();
     play.go(0, "a_start_0", "");
     assert_eq!(play.go(1, "a_promote_0", ""), "");
@@ -70,7 +71,7 @@ fn orders_of_a_deposed_coordinator_never_begin() {
 }
 
 #[test]
-fn what_was_decided_before_a_stop_was_recorded_is_decided_again() {
+fn start_planned_before_stop_was_recorded_is_rejected() {
     let mut play = Play::new();
     let agent = "ocf:heartbeat:Dummy".parse().expect("agent");
     play.at(0, Event::Metadata(agent, None));
@@ -104,7 +105,7 @@ fn what_was_decided_before_a_stop_was_recorded_is_decided_again() {
 }
 
 #[test]
-fn a_repeated_order_is_taken_once() {
+fn duplicate_command_runs_once() {
     let mut play = Play::new();
     let order = play.order(1, "a_start_0", "");
     assert_eq!(play.at(0, order.clone()), "run 1 a start");
@@ -127,7 +128,7 @@ fn account(term: u64, op: &str, action: i64) -> Event {
 }
 
 #[test]
-fn a_node_accounts_for_what_it_was_ordered() {
+fn reports_outcome_of_queried_command() {
     let mut play = Play::new();
     play.go(0, "a_start_0", "");
     let agent = "ocf:heartbeat:Dummy".parse().expect("an agent");
@@ -154,7 +155,7 @@ fn a_node_accounts_for_what_it_was_ordered() {
 }
 
 #[test]
-fn what_ended_is_not_told_again_over_what_was_announced_since() {
+fn old_result_does_not_overwrite_newer_pending_entry() {
     let mut play = Play::new();
     let agent = "ocf:heartbeat:Dummy".parse().expect("an agent");
     play.at(0, Event::Metadata(agent, None));
@@ -163,7 +164,7 @@ fn what_ended_is_not_told_again_over_what_was_announced_since() {
     assert_eq!(play.at(2, account(2, "a_start_0", 1)), started);
     let promote = play.announced(2, "a_promote_0");
     assert_eq!(play.at(3, promote), "pending a_promote_0 #2");
-    // Whoever asks has an answer, and finds in the CIB what it came to.
+    // The coordinator gets a response and finds the outcome in the CIB.
     let over = "withdrawn a_start_0 1; not done 1: a_start_0: nothing is under way here on that order, and nothing will be";
     assert_eq!(play.at(4, account(2, "a_start_0", 1)), over);
     assert_eq!(play.at(5, Event::PendingWritten(2)), "run 2 a promote");
@@ -172,9 +173,10 @@ fn what_ended_is_not_told_again_over_what_was_announced_since() {
     assert_eq!(play.at(8, account(2, "a_promote_0", 2)), promoted);
 }
 
-/// Others elect while it stops: their terms rise, and its own does not.
+/// The other nodes hold elections while this one stops its resources: their terms rise, and its own
+/// does not.
 #[test]
-fn a_node_that_acts_alone_can_always_stop_what_it_runs() {
+fn node_without_quorum_can_always_stop_its_resources() {
     let mut play = Play::new();
     play.at(0, Event::Lease(Mono(100)));
     play.go(0, "a_start_0", "");
@@ -184,12 +186,12 @@ fn a_node_that_acts_alone_can_always_stop_what_it_runs() {
     play.at(101, Event::TermSeen(Term(2)));
     play.at(102, Event::Alone);
     assert_eq!(play.go(103, "a_stop_0", ""), "run 3 a stop");
-    // What waits its turn is not given up when a still newer term is seen.
+    // Queued operations are kept when an even newer term is seen.
     play.go(104, "a_monitor_0", "");
     play.at(105, Event::TermSeen(Term(3)));
     assert_eq!(play.go(106, "b_stop_0", ""), "run 4 b stop");
     assert!(play.end(107, 3, 0).ends_with("run 5 a monitor"));
-    // The cluster has it back: what was not begun is decided there.
+    // The node has rejoined: the cluster replans the operations that have not started.
     play.go(108, "a_monitor_0", "");
     let dropped = play.at(109, Event::Lease(Mono(400)));
     assert!(dropped.contains("withdrawn a_monitor_0"), "{dropped}");
@@ -198,7 +200,7 @@ fn a_node_that_acts_alone_can_always_stop_what_it_runs() {
 }
 
 #[test]
-fn what_never_begins_under_an_older_term_is_withdrawn() {
+fn queued_operation_of_older_term_is_withdrawn() {
     let mut play = Play::new();
     play.go(0, "a_stop_0", "");
     play.go(0, "a_start_0", "");
