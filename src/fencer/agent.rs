@@ -11,23 +11,23 @@ use crate::xml::{self, Element, Limits};
 use super::slot;
 use super::types::{AgentRun, Device, Failure, Features};
 
-/// Where fence agents and their secrets are.
+/// Paths and environment for fence agents.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
-    /// Directories with agents, in this order.
+    /// Agent directories, in search order.
     pub agents: Vec<PathBuf>,
     /// PATH for agents.
     pub path: String,
     /// Secrets: `DEVICE/PARAM` and `DEVICE/PARAM.sign`.
     pub secrets: PathBuf,
-    /// More variables for every agent.
+    /// Additional variables for every agent.
     pub extra_env: Vec<(String, String)>,
 }
 
-/// What a run of an agent came to.
+/// The result and output of an agent run.
 pub type Result = (std::result::Result<i32, Failure>, String);
 
-/// Runs an agent. A time limit is a result that nobody knows, never a success.
+/// Runs an agent. A timeout is an unknown result, never a success.
 pub async fn run(place: &Place, run: &AgentRun) -> Result {
     run_until(place, run, std::future::pending()).await
 }
@@ -50,7 +50,7 @@ pub(super) async fn run_until(
         let Some(value) = secret(place, run, name, value) else {
             return (Err(Failure::NoSecret(name.clone())), String::new());
         };
-        // A line break would be a parameter of its own.
+        // A line break would inject another parameter.
         lines.push_str(&format!("{name}={}\n", value.replace(['\n', '\r'], " ")));
     }
     let spec = spec(place, program.clone(), lines, run.timeout_ms);
@@ -60,7 +60,8 @@ pub(super) async fn run_until(
         device = %run.device, action = run.action, how = ?ended.how, ms = ended.run_ms, "fence agent ended"
     );
     let result = outcome(&ended, &program, run.timeout_ms);
-    // A list is read from standard output alone; a failure explains itself anywhere, and so does what looks at parameters.
+    // A list is read from standard output only. Failures and parameter validation may report on
+    // either stream.
     let output = if result == Ok(0) && run.action != CHECK {
         ended.stdout.text()
     } else {
@@ -69,7 +70,8 @@ pub(super) async fn run_until(
     (result, output)
 }
 
-/// Why it is not run. That may have to read disks, and one that hangs is one that can't be read.
+/// Returns the reason why the agent must not run, if any. The check may read disks; a hung disk
+/// counts as unreadable.
 async fn refusal(run: &AgentRun) -> Option<String> {
     if run.agent != slot::AGENT || run.target.is_none() {
         return None;
@@ -140,7 +142,7 @@ fn find(place: &Place, agent: &str) -> std::result::Result<PathBuf, Failure> {
     })
 }
 
-/// The value, or what it refers to. // rules/cluster §16.13
+/// Returns the value, resolving it if it refers to a secret. // rules/cluster §16.13
 fn secret(place: &Place, run: &AgentRun, name: &str, value: &str) -> Option<String> {
     if value != "lrm://" {
         return Some(value.to_owned());
@@ -151,13 +153,13 @@ fn secret(place: &Place, run: &AgentRun, name: &str, value: &str) -> Option<Stri
     Some(value)
 }
 
-/// The action that only looks at parameters.
+/// The action that only validates parameters.
 const CHECK: &str = "validate-all";
 
-/// Whom a device would fence that only says whether its parameters can be right: agents miss a target there, too.
+/// Placeholder target for parameter validation, because agents require a target there too.
 const ANYBODY: &str = "node1";
 
-/// Asks a device for an action that fences nobody.
+/// Runs a device action that does not fence a node.
 pub async fn ask(place: &Place, device: &Device, action: &str, timeout_ms: u64) -> Result {
     let features = features(place, &device.agent).await.ok();
     let anybody = (action == CHECK).then_some(ANYBODY);
@@ -173,10 +175,10 @@ pub async fn ask(place: &Place, device: &Device, action: &str, timeout_ms: u64) 
     run(place, &call).await
 }
 
-/// How long an agent may take to describe itself.
+/// Timeout of the `metadata` action.
 const METADATA_TIMEOUT_MS: u64 = 30_000;
 
-/// Reads what an agent can do.
+/// Reads an agent's capabilities from its metadata.
 pub async fn features(place: &Place, agent: &str) -> std::result::Result<Features, String> {
     let program = find(place, agent).map_err(|failure| failure.to_string())?;
     let lines = "action=metadata\n".to_owned();
@@ -246,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_agent_can_do() {
+    fn parses_agent_capabilities() {
         let text = r#"<?xml version="1.0" ?>
 <resource-agent name="fence_scsi" shortdesc="x"><parameters>
 <parameter name="action"/><parameter name="plug"/><parameter name="port"/></parameters>

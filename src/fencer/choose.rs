@@ -1,4 +1,4 @@
-//! Which node runs which device next. // rules/cluster §16.5
+//! Selects the next node and device for a fencing attempt. // rules/cluster §16.5
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,27 +6,27 @@ use crate::terms::{NodeName, RscId};
 
 use super::types::{Action, Capability};
 
-/// What peers answered.
+/// The capable devices that each peer reported.
 pub(super) type Answers = BTreeMap<NodeName, Vec<Capability>>;
 
-/// Who asks whom for what.
+/// The inputs to the selection.
 pub(super) struct Choice<'a> {
-    /// Node that is to be fenced.
+    /// The node to fence.
     pub(super) target: &'a NodeName,
-    /// What the device does.
+    /// The fencing action.
     pub(super) action: Action,
-    /// Answers so far.
+    /// Responses received so far.
     pub(super) answers: &'a Answers,
-    /// Peers and devices that did not work.
+    /// Peer and device pairs that have failed.
     pub(super) failed: &'a BTreeSet<(NodeName, RscId)>,
-    /// Everybody has answered.
+    /// Whether all peers have responded.
     pub(super) complete: bool,
-    /// The target may do it itself if there is nobody else.
+    /// Whether the target may fence itself if no other node can.
     pub(super) allow_self: bool,
 }
 
 impl Choice<'_> {
-    /// The peer for this device, or for any of its devices.
+    /// Selects a peer for this device, or for any device if none is given.
     pub(super) fn next(&self, device: Option<&RscId>) -> Option<(NodeName, Capability)> {
         let mut peers: Vec<(&NodeName, Vec<&Capability>)> = self
             .answers
@@ -34,7 +34,7 @@ impl Choice<'_> {
             .map(|(peer, all)| (peer, self.usable(peer, all, device)))
             .filter(|(_, usable)| !usable.is_empty())
             .collect();
-        // More devices first; names keep the order definite.
+        // Peers with more devices first; ties are broken by name.
         peers.sort_by_key(|(peer, usable)| (std::cmp::Reverse(usable.len()), (*peer).clone()));
         let others = || peers.iter().filter(|(peer, _)| *peer != self.target);
         let verified = others().find_map(|(peer, usable)| {
@@ -85,7 +85,7 @@ impl Choice<'_> {
     }
 }
 
-/// Any answer about a device.
+/// Returns any peer's response about a device.
 pub(super) fn capability<'a>(answers: &'a Answers, device: &RscId) -> Option<&'a Capability> {
     answers.values().flatten().find(|c| c.device == *device)
 }
@@ -132,7 +132,7 @@ mod tests {
 
     // rules/cluster §16.5
     #[test]
-    fn verified_first_then_anybody_then_the_target_itself() {
+    fn prefers_verified_peer_then_any_peer_then_target() {
         let mut answers = Answers::new();
         answers.insert("h2".into(), vec![can("a", false), can("b", false)]);
         assert_eq!(

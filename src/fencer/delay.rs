@@ -1,9 +1,9 @@
-//! How long a device waits before it fences, so that of two nodes that shoot each other one is later.
+//! Fencing delays, which break the tie when two nodes try to fence each other.
 //! // rules/cluster §16.4
 
 use super::types::{Action, Delay};
 
-/// The delay of one run; `random` is any number.
+/// Returns the delay of one run; `random` is an arbitrary random number.
 pub(super) fn delay_ms(
     action: Action,
     requested: Delay,
@@ -23,7 +23,7 @@ pub(super) fn delay_ms(
     own + added_ms(requested)
 }
 
-/// The longest it can be.
+/// Returns the maximum possible delay.
 pub(super) fn longest_ms(action: Action, requested: Delay, (base_ms, max_ms): (u64, u64)) -> u64 {
     if !action.kills() || requested == Delay::Disabled {
         return 0;

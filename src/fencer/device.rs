@@ -1,5 +1,4 @@
-//! A fence device as its parameters describe it: whom it can fence, how it is called, how long it may take.
-//! // rules/cluster §16.2, §16.3
+//! Fence device parameters: targets, agent input and timeouts. // rules/cluster §16.2, §16.3
 
 use std::collections::BTreeMap;
 
@@ -8,16 +7,16 @@ use crate::terms::{span, text};
 use super::types::{Action, Device, Features};
 use super::{SBD_AGENT, WATCHDOG_AGENT};
 
-/// How a device finds out whether it can fence a node (`pcmk_host_check`).
+/// How to determine whether a device can fence a node (`pcmk_host_check`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Check {
-    /// Host list or map.
+    /// Use the host list or host map.
     StaticList,
-    /// What the agent lists.
+    /// Use the agent's `list` output.
     DynamicList,
-    /// The agent is asked for the status of the node.
+    /// Run the agent's `status` action for the node.
     Status,
-    /// It can fence every node.
+    /// Assume that the device can fence every node.
     None,
 }
 
@@ -33,7 +32,7 @@ impl Device {
         self.param(&format!("pcmk_{action}_{what}"))
     }
 
-    /// How it finds out; `None` while that depends on metadata which is not there yet.
+    /// Returns the host check, or `None` if it depends on metadata that has not been read yet.
     pub(super) fn check(&self, features: Option<&Features>) -> Option<Check> {
         let named = match self
             .param("pcmk_host_check")
@@ -59,12 +58,12 @@ impl Device {
         })
     }
 
-    /// Whether the check was not chosen by anyone: then it may fall back to another.
+    /// Whether no host check is configured, so that falling back to another one is allowed.
     pub(super) fn check_is_default(&self) -> bool {
         self.param("pcmk_host_check").is_none()
     }
 
-    /// Whether host list or map name the node.
+    /// Whether the host list or host map contains the node.
     pub(super) fn names(&self, target: &str) -> bool {
         let same = |name: &String| name.eq_ignore_ascii_case(target);
         hosts(self.param("pcmk_host_list").unwrap_or_default())
@@ -73,7 +72,7 @@ impl Device {
             || self.host_map().keys().any(same)
     }
 
-    /// Nodes that host list and map name.
+    /// Returns the nodes in the host list and host map.
     pub fn fixed_targets(&self) -> Vec<String> {
         let mut names = hosts(self.param("pcmk_host_list").unwrap_or_default());
         let mapped = self.host_map().into_keys();
@@ -89,7 +88,7 @@ impl Device {
         pairs(text).collect()
     }
 
-    /// What the device calls the node.
+    /// Returns the device's name for the node.
     pub(super) fn alias(&self, target: &str) -> String {
         let map = self.host_map();
         let found = map
@@ -119,7 +118,7 @@ impl Device {
         has_status && !is_fabric && !is_passive
     }
 
-    /// The action that is really run: a device that cannot reboot switches off. // rules/cluster §16.3
+    /// Returns the action to run: a device that cannot reboot uses `off`. // rules/cluster §16.3
     pub(super) fn effective(&self, action: Action, features: Option<&Features>) -> Action {
         let named = self.action_param("reboot", "action").is_some();
         let can = features.is_none_or(|features| features.actions.contains("reboot"));
@@ -130,13 +129,13 @@ impl Device {
         }
     }
 
-    /// Time limit of an action.
+    /// Returns the timeout of an action.
     pub(super) fn timeout_ms(&self, action: &str, requested_ms: u64) -> u64 {
         let own = span::ms_or_zero(self.action_param(action, "timeout"));
         if own > 0 { own } else { requested_ms }
     }
 
-    /// Tries in total.
+    /// Returns the total number of attempts.
     pub(super) fn tries(&self, action: &str) -> u32 {
         let tries = self.action_param(action, "retries").and_then(text::integer);
         tries
@@ -145,7 +144,7 @@ impl Device {
             .max(1)
     }
 
-    /// Actions that it runs at once; none is no limit.
+    /// Returns the maximum number of concurrent actions, or `None` for no limit.
     pub(super) fn action_limit(&self) -> Option<usize> {
         match self.param("pcmk_action_limit").and_then(text::integer) {
             Some(limit) if limit < 0 => None,
@@ -154,7 +153,7 @@ impl Device {
         }
     }
 
-    /// A reboot is only ever an off.
+    /// Whether `reboot` is remapped to `off`.
     pub(super) fn reboot_is_off(&self) -> bool {
         self.action_param("reboot", "action") == Some("off")
     }
@@ -168,7 +167,7 @@ impl Device {
         (base, max)
     }
 
-    /// The lines that the agent reads. // rules/cluster §16.3
+    /// Returns the action name and the agent's input lines. // rules/cluster §16.3
     pub(super) fn input(
         &self,
         action: &str,
@@ -204,7 +203,7 @@ impl Device {
     }
 }
 
-/// Parameters that are for the agent, not for us.
+/// Whether a parameter is passed to the agent rather than consumed by the fencer.
 fn passed_on(name: &str) -> bool {
     let ours = matches!(
         name,
@@ -272,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_of_hosts() {
+    fn parses_host_lists() {
         assert_eq!(hosts("a, b;c d\\ne"), ["a", "b", "c", "d", "e"]);
         assert_eq!(
             hosts("1,node-1.x on\ninvalid x\nh2:off"),
@@ -300,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn the_check_follows_what_the_agent_can() {
+    fn default_host_check_follows_agent_capabilities() {
         let features = |actions: &[&str]| Features {
             actions: actions.iter().map(|action| (*action).to_owned()).collect(),
             ..Features::default()
@@ -321,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_for_the_agent() {
+    fn builds_agent_input() {
         let features = Features {
             plug: true,
             ..Features::default()

@@ -1,4 +1,5 @@
-//! The fencer's hands: one loop that feeds the machine, and a task per running fence agent.
+//! Async driver for the fencer: one loop that steps the state machine, and one task per running
+//! fence agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,29 +21,29 @@ use super::types::{
     Request, RunId, Ticket,
 };
 
-/// What a fencer needs to begin.
+/// Fencer configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// This node.
     pub node: NodeName,
-    /// Where agents find what they need.
+    /// Paths and environment for agents.
     pub place: Place,
 }
 
-/// What the fencer wants from the daemon.
+/// A request from the fencer to the daemon.
 #[derive(Debug)]
 pub enum Out {
-    /// For the fencer of another node; what does not arrive comes back as [`Event::Unreachable`].
+    /// A message for another node's fencer. A delivery failure returns as [`Event::Unreachable`].
     Send(NodeName, Message),
-    /// Fencing that was asked for here has ended.
+    /// Fencing requested on this node has finished.
     Done(Request, OpId, Outcome),
-    /// Any fencing has ended, anywhere: for alerts and displays.
+    /// A fencing operation finished on any node. Used for alerts and status.
     Ended(Record),
-    /// A device call of the executor has ended.
+    /// A device call from the executor has finished.
     DeviceDone {
         /// The call.
         call: u64,
-        /// 0 or 7, or why there is none.
+        /// Exit code 0 or 7, or the failure.
         result: Result<i32, Failure>,
     },
     /// The power devices report this node as off: a reason to fence it now, not a proof.
@@ -51,7 +52,7 @@ pub enum Out {
     Panic(String),
 }
 
-/// The way to a running fencer. It ends when all handles are gone.
+/// Handle to a running fencer, which exits when all handles are dropped.
 #[derive(Debug, Clone)]
 pub struct Handle {
     events: mpsc::Sender<Event>,
@@ -60,12 +61,12 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// How many events wait for it.
+    /// Returns the number of queued events.
     pub fn waiting(&self) -> usize {
         self.events.max_capacity() - self.events.capacity()
     }
 
-    /// Tells it something; waits while its queue is full.
+    /// Sends an event, waiting while the queue is full.
     pub async fn send(&self, event: Event) {
         if self.events.capacity() == 0 {
             counts::QUEUE_FULL.add(["fencer"]);
@@ -74,7 +75,7 @@ impl Handle {
         let _ = self.events.send(event).await;
     }
 
-    /// Asks for a tool; none if the daemon is going down.
+    /// Sends a tool's request. Returns `None` if the daemon is shutting down.
     pub async fn ask(&self, question: Question) -> Option<Reply> {
         let (answer, answered) = oneshot::channel();
         let ticket = self.tools.wait(answer);
@@ -85,18 +86,18 @@ impl Handle {
         answered.await.ok()
     }
 
-    /// All operations that are known, running ones included.
+    /// Returns all known operations, including running ones.
     pub fn history(&self) -> Arc<Vec<Record>> {
         Arc::clone(&self.history.borrow())
     }
 
-    /// The same as something that can be waited on.
+    /// Returns a receiver for history changes.
     pub fn watch(&self) -> watch::Receiver<Arc<Vec<Record>>> {
         self.history.clone()
     }
 }
 
-/// Tools that wait for an answer.
+/// Tool requests awaiting a reply.
 #[derive(Debug, Default)]
 struct Tools(Mutex<(Ticket, BTreeMap<Ticket, oneshot::Sender<Reply>>)>);
 
@@ -112,20 +113,21 @@ impl Tools {
     fn answer(&self, ticket: Ticket, reply: Reply) {
         let mut waiting = self.0.lock().expect("no panic while held");
         if let Some(tool) = waiting.1.remove(&ticket) {
-            // A tool that is gone needs no answer.
+            // The tool may have disconnected.
             let _ = tool.send(reply);
         }
     }
 }
 
-/// Events that wait for the loop. Full, the sender waits.
+/// Capacity of the event queue. Senders wait when it is full.
 const QUEUE: usize = 1024;
 
-/// Starts the fencer. What it wants from the daemon comes out of the receiver, which has no bound of its own: it
-/// holds a few messages per operation and peer, and the loop must not wait for the daemon while the daemon waits
-/// for the loop.
+/// Starts the fencer and returns a receiver for its requests to the daemon. That channel is
+/// unbounded: it holds a few messages per operation and peer, and the loop must not block on the
+/// daemon while the daemon blocks on the loop.
 ///
-/// `newest` is the newest term that this node knows, raised before a vote for it is answered.
+/// `newest` is the newest term that this node knows, raised before it responds to a vote request
+/// for that term.
 pub fn start_with_term(
     config: Config,
     newest: Arc<AtomicU64>,
@@ -156,14 +158,14 @@ pub fn start_with_term(
     (handle, outbox)
 }
 
-/// Starts a fencer that learns of terms by [`Event::TermSeen`] and from requests alone.
+/// Starts a fencer that learns of terms only from [`Event::TermSeen`] and from requests.
 pub fn start(config: Config) -> (Handle, mpsc::UnboundedReceiver<Out>) {
     start_with_term(config, Arc::default())
 }
 
 struct Shell {
     node: NodeName,
-    /// Since when fencing is under way that this node sees to.
+    /// Start times of the open operations that this node owns.
     began: BTreeMap<OpId, Mono>,
     machine: Machine,
     newest: Arc<AtomicU64>,
@@ -235,7 +237,7 @@ impl Shell {
         }
     }
 
-    /// Counts fencing that this node saw to; whether others did it for it does not matter.
+    /// Updates the metrics for an operation that this node owns, whichever node ran the device.
     fn count(&mut self, record: &Record) {
         let began = self.began.remove(&record.op);
         if record.origin != self.node || record.action == Action::On {

@@ -1,4 +1,4 @@
-//! What fencers remember: every operation of every owner, bounded. // rules/cluster §16.11
+//! The fencing history: a bounded record of the operations of all owners. // rules/cluster §16.11
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use crate::terms::NodeName;
 
 use super::types::{OpId, Record, State};
 
-/// Entries above which the older half of the completed ones is dropped.
+/// Number of entries above which the older half of the completed ones is dropped.
 const MOST: usize = 500;
 
 /// All known operations.
@@ -17,11 +17,11 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Takes what an owner says; true when an operation is news as a completed one.
+    /// Stores a record from its owner. Returns true if the operation is newly completed.
     pub(super) fn take(&mut self, record: Record) -> bool {
         let open = |state: State| matches!(state, State::Querying | State::Executing);
         let known = self.records.get(&record.op);
-        // What has ended stays ended, whatever arrives late.
+        // A completed operation is final; late updates are ignored.
         if known.is_some_and(|known| !open(known.state)) {
             return false;
         }
@@ -32,7 +32,7 @@ impl History {
         ended
     }
 
-    /// Operations of owners that are gone have failed. Returns those.
+    /// Fails the open operations of owners that have left, and returns them.
     pub(super) fn owners_left(&mut self, present: &BTreeSet<NodeName>, now_ms: i64) -> Vec<Record> {
         let mut failed = Vec::new();
         for record in self.records.values_mut() {
@@ -60,12 +60,12 @@ impl History {
         records.filter(|it| !it.is_withdrawn()).cloned().collect()
     }
 
-    /// Counts what changed.
+    /// Returns a counter that increases with every change.
     pub(super) fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// Forgets completed operations against a node, or all.
+    /// Removes the completed operations against one node, or against all nodes.
     pub(super) fn cleanup(&mut self, target: Option<&NodeName>) {
         self.changes += 1;
         self.records.retain(|_, record| {
@@ -116,7 +116,7 @@ mod tests {
 
     // rules/cluster §16.11
     #[test]
-    fn the_end_is_final_and_the_number_bounded() {
+    fn completion_is_final_and_history_is_bounded() {
         let mut history = History::default();
         assert!(!history.take(record("a", 1, State::Querying)));
         assert!(history.take(record("a", 1, State::Done)));
@@ -130,12 +130,12 @@ mod tests {
     }
 
     #[test]
-    fn what_a_lost_owner_began_has_failed() {
+    fn open_operations_of_lost_owner_fail() {
         let mut history = History::default();
         history.take(record("a", 1, State::Executing));
         let failed = history.owners_left(&BTreeSet::from(["b".into()]), 9);
         assert_eq!(failed.len(), 1);
-        // It was told as ended with number 1: that stays.
+        // The record already had completion time 1, which is kept.
         assert_eq!(failed[0].completed_ms, Some(1));
         assert_eq!(history.all()[0].state, State::Failed);
         history.cleanup(Some(&"other".into()));

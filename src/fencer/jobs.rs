@@ -1,4 +1,4 @@
-//! The devices of this node at work: what they can, what they do, one after the other.
+//! Job queues of this node's fence devices: capability queries, fencing runs and monitors.
 //!
 //! ```text
 //!   Query ──► open query ──► (list, status) ──┐
@@ -24,27 +24,28 @@ use super::types::{
     Failure, Features, Life, Message, OpId, PeerRun, Query, Reply, RunId, Target, Ticket,
 };
 
-/// How long the output of `list` is good.
+/// How long the output of `list` is cached.
 const LIST_GOOD_MS: u64 = 60_000;
-/// First and last pause before metadata is read again.
+/// Initial and maximum backoff before retrying a metadata read.
 const METADATA_AGAIN_MS: (u64, u64) = (10_000, 160_000);
-/// A try that ends later than this part of its time is the last one.
+/// An attempt that ends after this percentage of the timeout is not retried.
 const RETRY_WITHIN_PERCENT: u64 = 70;
-/// First and longest pause before another try. It doubles with each failure.
+/// Initial and maximum backoff before a retry. It doubles with each failure.
 const RETRY_PAUSE_MS: (u64, u64) = (1_000, 8_000);
 /// How many cancellations are remembered for a [`PeerRun`] that they may have overtaken.
 const CANCELLATIONS_KEPT: usize = 64;
 
-/// Devices and their work.
+/// The local fence devices and their jobs.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
-    /// In which it offers what its devices can do.
+    /// The fencer incarnation in which device capabilities are offered.
     pub(super) life: Life,
-    /// In which life each node is, and on which shared disks it obeys its slot in that.
+    /// Each node's incarnation, and the shared disks on which that incarnation watches its SBD
+    /// slot.
     pub(super) slots: BTreeMap<NodeName, (u64, Disks)>,
     devices: BTreeMap<RscId, Known>,
     features: BTreeMap<String, Option<Features>>,
-    /// Metadata that is being read (no time), or will be again.
+    /// Metadata reads that are in progress (no retry time) or scheduled for a retry.
     reading: BTreeMap<String, Reading>,
     jobs: Vec<Job>,
     queries: Vec<OpenQuery>,
@@ -73,9 +74,9 @@ struct Reading {
 struct OpenQuery {
     from: NodeName,
     query: Query,
-    /// Then it is answered with what is known: one device that hangs must not keep the others from being used.
+    /// Deadline for a partial response: one hung device must not prevent the use of the others.
     until: Mono,
-    /// Devices about which nothing is known yet.
+    /// Devices whose capability is still unknown.
     open: BTreeSet<RscId>,
     able: Vec<RscId>,
     status: BTreeMap<RscId, bool>,
@@ -91,11 +92,11 @@ struct Job {
     timeout_ms: u64,
     not_before: Mono,
     tries_left: u32,
-    /// The latest pause between tries: its end, and its nominal length.
+    /// The latest backoff: its end and its nominal length.
     pause: Option<(Mono, u64)>,
     began: Option<Mono>,
     run: Option<RunId>,
-    /// Whom the run under way is to end.
+    /// The node that the running agent is fencing.
     ends: Option<Target>,
 }
 
@@ -124,7 +125,7 @@ enum Verdict {
 }
 
 impl Jobs {
-    /// Nothing to do yet, in this life of the fencer.
+    /// Creates an empty job set for this fencer incarnation.
     pub(super) fn of(life: Life) -> Self {
         Self {
             life,
@@ -132,7 +133,7 @@ impl Jobs {
         }
     }
 
-    /// The devices of the configuration changed.
+    /// Applies a change to the configured devices.
     pub(super) fn configure(&mut self, devices: Vec<Device>, out: &mut Out) {
         self.devices
             .values_mut()
@@ -143,12 +144,12 @@ impl Jobs {
         self.devices.retain(|_, known| known.is_wanted());
     }
 
-    /// A person registers a device.
+    /// Registers a device manually.
     pub(super) fn register_by_hand(&mut self, device: Device, out: &mut Out) {
         self.register(device, out).by_hand = true;
     }
 
-    /// And forgets it; what the configuration wants stays.
+    /// Removes a manual registration. A configured device stays.
     pub(super) fn deregister_by_hand(&mut self, device: &RscId) {
         if let Some(known) = self.devices.get_mut(device) {
             known.by_hand = false;
@@ -156,17 +157,17 @@ impl Jobs {
         self.devices.retain(|_, known| known.is_wanted());
     }
 
-    /// All devices.
+    /// Returns the names of all devices.
     pub(super) fn names(&self) -> Vec<String> {
         self.devices.keys().map(ToString::to_string).collect()
     }
 
-    /// Whom a device can fence as far as that is written in its parameters; none for no such device.
+    /// Returns the targets listed in a device's parameters, or `None` if there is no such device.
     pub(super) fn fixed_targets(&self, device: &RscId) -> Option<Vec<String>> {
         Some(self.devices.get(device)?.device.fixed_targets())
     }
 
-    /// A tool wants to know what a device says.
+    /// Queues a device action requested by a tool.
     pub(super) fn ask(
         &mut self,
         now: Now,
@@ -193,7 +194,7 @@ impl Jobs {
             .entry(id)
             .or_insert_with(|| Known::new(device.clone()));
         if known.device != device {
-            // Another device under the same name: what was known of the old one says nothing.
+            // The definition changed, so the cached state of the old device is invalid.
             *known = Known {
                 started: known.started,
                 by_hand: known.by_hand,
@@ -215,7 +216,7 @@ impl Jobs {
         }
     }
 
-    /// Metadata was read, or could not be.
+    /// Handles the result of a metadata read.
     pub(super) fn features(&mut self, now: Now, agent: String, features: Option<Features>) {
         if features.is_some() {
             self.reading.remove(&agent);
@@ -226,7 +227,7 @@ impl Jobs {
         self.features.insert(agent, features);
     }
 
-    /// A fencer asks what we can do.
+    /// Starts a capability query from a fencer.
     pub(super) fn query(&mut self, now: Now, from: NodeName, query: Query) {
         self.queries.push(OpenQuery {
             from,
@@ -239,7 +240,7 @@ impl Jobs {
         });
     }
 
-    /// A fencer wants a device to work.
+    /// Queues a fencing job requested by a fencer.
     pub(super) fn fence(&mut self, now: Now, from: NodeName, run: PeerRun, out: &mut Out) {
         if self.cancelled.contains(&(run.op.clone(), run.ask)) {
             let answer = Answer::Ran(Err(Failure::withdrawn()));
@@ -279,7 +280,7 @@ impl Jobs {
         });
     }
 
-    /// The executor of this node starts, stops or monitors a device.
+    /// Handles a start, stop or monitor of a device from the local executor.
     pub(super) fn call(&mut self, now: Now, call: DeviceCall, out: &mut Out) {
         let id = call.device.id.clone();
         let known = self.devices.get_mut(&id);
@@ -296,7 +297,7 @@ impl Jobs {
                 self.devices.retain(|_, known| known.is_wanted());
                 Some(0)
             }
-            // Nobody runs it, so nobody can ask it.
+            // The watchdog device has no agent to run.
             DeviceVerb::Start | DeviceVerb::Monitor if call.device.agent == WATCHDOG_AGENT => {
                 Some(0)
             }
@@ -348,8 +349,8 @@ impl Jobs {
         });
     }
 
-    /// Fencing that has not begun under an older term does not begin, and what has begun is not tried once more: the node may
-    /// have come back since. // rules/safety S4
+    /// Drops fencing jobs of older terms that have not started, and disables retries for running
+    /// ones: the node may have rejoined since. // rules/safety S4
     pub(super) fn term_seen(&mut self, newest: Term, out: &mut Out) {
         self.jobs.retain_mut(|job| match &job.kind {
             Kind::Fence {
@@ -385,7 +386,7 @@ impl Jobs {
         });
     }
 
-    /// An agent ended.
+    /// Handles an agent's exit.
     pub(super) fn ended(
         &mut self,
         now: Now,
@@ -399,7 +400,7 @@ impl Jobs {
         };
         let job = &self.jobs[at];
         let result = match (&job.kind, result) {
-            // For a status, 1 and 2 are answers.
+            // For `status`, exit codes 1 and 2 are valid results.
             (Kind::Status, result) => result,
             (_, Ok(0)) if self.went_blind(at) => {
                 let why =
@@ -407,7 +408,7 @@ impl Jobs {
                 Err(Failure::Failed(why.to_owned()))
             }
             (_, Ok(0)) => Ok(0),
-            // The device answers, and what it switches is off: just when it is needed.
+            // The device responds and reports its outlet as off, which is just when it is needed.
             (Kind::Call { .. }, Ok(STATUS_OFF)) => Ok(0),
             (_, Ok(code)) => Err(Failure::Failed(failed_text(job, code, output))),
             (_, Err(Failure::TimedOut(_))) if seeded(Bug::FenceTimeoutIsSuccess) => Ok(0),
@@ -428,7 +429,7 @@ impl Jobs {
                 .pause
                 .map_or(RETRY_PAUSE_MS.0, |(_, ms)| ms * 2)
                 .min(RETRY_PAUSE_MS.1);
-            // A short timeout must leave time for the try itself.
+            // A short timeout must leave time for the attempt itself.
             let longest_ms = (job.timeout_ms - used) / 4;
             job.pause = Some((now.mono.plus(pause_ms.min(longest_ms)), pause_ms));
             job.tries_left -= 1;
@@ -439,7 +440,8 @@ impl Jobs {
         self.finish(now, job, result, output, out);
     }
 
-    /// Whether an order on shared disks counts as carried out, while its target has said since that it reads them no more.
+    /// Whether an SBD job's success is void because its target has since reported that it no longer
+    /// reads the shared disks.
     fn went_blind(&self, job: usize) -> bool {
         let Job { device, ends, .. } = &self.jobs[job];
         let known = self.devices.get(device);
@@ -505,7 +507,7 @@ impl Jobs {
         }
     }
 
-    /// Decides what can be decided, and begins what may begin.
+    /// Answers completed queries and starts ready jobs.
     pub(super) fn settle(&mut self, now: Now, out: &mut Out) {
         let again: Vec<String> = self
             .reading
@@ -588,7 +590,7 @@ impl Jobs {
             return Verdict::Wait;
         }
         let Some(check) = check else {
-            // Metadata that cannot be had: such an agent fences nobody.
+            // An agent whose metadata cannot be read fences no node.
             return Verdict::No;
         };
         let status = || match query.status.get(id) {
@@ -644,7 +646,7 @@ impl Jobs {
 
     fn begin_ready(&mut self, now: Now, out: &mut Out) {
         self.drop_late(now, out);
-        // Fencing goes before everything else that waits for the device.
+        // Fencing has priority over other jobs for the device.
         let mut order: Vec<usize> = (0..self.jobs.len()).collect();
         order.sort_by_key(|at| !matches!(self.jobs[*at].kind, Kind::Fence { .. }));
         for at in order {
@@ -676,7 +678,7 @@ impl Jobs {
             let job = &mut self.jobs[at];
             job.ends.clone_from(&ends);
             let began = *job.began.get_or_insert(now.mono);
-            // Who wants somebody fenced waits for a fifth longer than the device may take, from the question on.
+            // The requester waits 20% longer than the device's timeout, measured from its request.
             let left = match job.kind {
                 Kind::Fence { .. } => {
                     let until = job.not_before.plus(job.timeout_ms * 6 / 5);
@@ -705,7 +707,8 @@ impl Jobs {
         self.drop_orphans(out);
     }
 
-    /// Fencing that waited for its device for too long: who asked has gone to another node by now, and the target may be back.
+    /// Fails fencing jobs that waited too long for their device. The requester has moved on to
+    /// another node, and the target may have rejoined.
     fn drop_late(&mut self, now: Now, out: &mut Out) {
         let is_late = |job: &mut Job| {
             let fences = matches!(job.kind, Kind::Fence { .. });
@@ -718,7 +721,7 @@ impl Jobs {
         }
     }
 
-    /// Jobs of devices that are gone.
+    /// Fails the queued jobs of removed devices.
     fn drop_orphans(&mut self, out: &mut Out) {
         let devices = &self.devices;
         let orphan = |job: &mut Job| job.run.is_none() && !devices.contains_key(&job.device);
@@ -742,7 +745,7 @@ impl Jobs {
         }
     }
 
-    /// When time alone makes something ready.
+    /// Returns the next time at which a timer expires.
     pub(super) fn next_wake(&self, now: Mono) -> Option<Mono> {
         let waiting = self
             .jobs
@@ -763,14 +766,15 @@ impl Job {
 }
 
 impl OpenQuery {
-    /// "None" would say that there is no device, and unfencing needs all of them.
+    /// Whether a partial response is useful. An empty one would mean that there is no device, and
+    /// unfencing needs all devices.
     fn helps_in_part(&self) -> bool {
         !self.able.is_empty() && self.query.action != Action::On
     }
 }
 
 impl Known {
-    /// Nobody has to want it twice.
+    /// Whether the device is configured, started or registered manually.
     fn is_wanted(&self) -> bool {
         self.configured || self.started || self.by_hand
     }
@@ -788,7 +792,7 @@ impl Known {
 }
 
 const NOT_RUNNING: i32 = 7;
-/// How a fence agent says that a node has no power.
+/// Exit code with which a fence agent reports that a node is powered off.
 const STATUS_OFF: i32 = 2;
 
 /// How much of a failed agent's output goes into the reason: the last lines, and characters of each.

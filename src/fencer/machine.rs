@@ -1,5 +1,6 @@
-//! One fencer: owner of operations that were asked for here, and worker for those of all others. It talks to
-//! itself in the same words as to its peers, so that there is one way only.
+//! The fencer state machine. It owns the operations requested on this node and runs devices for
+//! other nodes' operations. It sends itself the same messages as its peers, so there is only one
+//! code path.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,7 +19,8 @@ use super::types::{
     OpId, Outcome, Record, Request, State,
 };
 
-/// [`Request::client`] of the operations that [`Event::Withdraw`] cancels: those that fence for silence.
+/// [`Request::client`] of the operations that [`Event::Withdraw`] cancels: those that fence an
+/// unresponsive node.
 const FOR_SILENCE: [&str; 2] = ["coordinator", "two-node"];
 
 /// The fencer of one node.
@@ -42,7 +44,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// The fencer of this node; `incarnation` differs for every start.
+    /// Creates this node's fencer. `incarnation` must differ on every start.
     pub fn new(me: NodeName, incarnation: u64) -> Self {
         Self {
             peers: BTreeSet::from([me.clone()]),
@@ -63,7 +65,7 @@ impl Machine {
         }
     }
 
-    /// Takes what happened; what must be done is appended to `effects`.
+    /// Handles one event and appends the resulting effects to `effects`.
     pub fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         let me = self.me.clone();
         let (mut own, mut next_ask) = (VecDeque::new(), self.next_ask);
@@ -115,7 +117,7 @@ impl Machine {
         }
     }
 
-    /// When time alone changes something.
+    /// Returns the next time at which a timer expires.
     pub fn next_wake(&self, now: Mono) -> Option<Mono> {
         let operations = self.operations.iter().filter_map(Operation::next_wake);
         let others = self.jobs.next_wake(now).into_iter();
@@ -251,7 +253,7 @@ impl Machine {
         }
     }
 
-    /// The newest success that is young enough to count for this request.
+    /// Returns a successful operation that is recent enough to satisfy this request.
     fn just_done(&self, now: Now, request: &Request) -> Option<Record> {
         let young = |record: &Record| {
             let age = now.wall_ms - record.completed_ms.unwrap_or(0);
@@ -274,7 +276,7 @@ impl Machine {
         }
     }
 
-    /// A person vouches for the node being dead.
+    /// Handles an operator's confirmation that the node is down.
     fn confirm(&mut self, now: Now, target: NodeName, client: String, out: &mut Out) {
         let mut any = false;
         for op in &mut self.operations {
@@ -306,7 +308,7 @@ impl Machine {
 
     fn peers_changed(&mut self, now: Now, peers: BTreeSet<NodeName>, out: &mut Out) {
         let all = self.history.all();
-        // What happened before this daemon was there is known to those who were.
+        // Peers know the history from before this daemon started.
         let first = self.peers.len() == 1;
         for new in peers
             .difference(&self.peers)
@@ -325,7 +327,7 @@ impl Machine {
         self.peers = peers;
         self.peers.insert(self.me.clone());
         for record in self.history.owners_left(&self.peers, now.wall_ms) {
-            // Only a leader sees who is gone.
+            // Only the leader sees which nodes have left, so notify the others.
             self.tell_all(&record, out);
             out.effect(Effect::Ended(record));
         }
@@ -350,7 +352,8 @@ impl Machine {
                 if self.refused(&from, query.ask, query.term, out) {
                     return;
                 }
-                // Who is to be ended is asked for its life only, and no device may hold that up.
+                // The target is queried only for its incarnation, and no device lookup may delay
+                // that.
                 if query.target == self.me && query.action.kills() {
                     let answer = Answer::Capable(self.jobs.life, Vec::new());
                     return out.send(&from, Message::Answer(query.ask, answer));
@@ -362,7 +365,7 @@ impl Machine {
                     return;
                 }
                 if run.life != self.jobs.life && from != self.me {
-                    // It was held up on its way: whoever sent it has decided anew since.
+                    // The request was delayed in transit, and its sender has replanned since.
                     let text = "its fencer has begun a new life since it offered its devices";
                     let answer = Answer::Ran(Err(Failure::Failed(text.to_owned())));
                     return out.send(&from, Message::Answer(run.ask, answer));
@@ -418,7 +421,8 @@ impl Machine {
         if self.is_own(&record) || !self.history.take(record.clone()) || record.is_withdrawn() {
             return;
         }
-        // A person may have confirmed it on another node. Who vouched for an earlier loss says nothing of this one.
+        // An operator may have confirmed the fencing on another node. A confirmation of an earlier
+        // loss does not apply to this one.
         let vouched = record.delegate.as_deref() == Some(A_HUMAN) && record.state == State::Done;
         for op in self.operations.iter_mut().filter(|_| vouched) {
             let same = op.request.target == record.target && op.request.action.kills();
@@ -430,14 +434,14 @@ impl Machine {
         out.effect(Effect::Ended(record));
     }
 
-    /// What happened while this fencer was not there is no news: nobody is told of it again.
+    /// Stores a record from history synchronization without notifying listeners again.
     fn recall(&mut self, record: Record) {
         if !self.is_own(&record) {
             self.history.take(record);
         }
     }
 
-    /// Our own operations are known better here.
+    /// Whether this fencer owns the operation, in which case its local state is authoritative.
     fn is_own(&self, record: &Record) -> bool {
         record.op.owner == self.me && record.op.incarnation == self.incarnation
     }
@@ -474,7 +478,7 @@ impl Machine {
         }
     }
 
-    /// Into the history here and everywhere.
+    /// Adds a record to the local history and sends it to all peers.
     fn publish(&mut self, record: Record, out: &mut Out) {
         self.tell_all(&record, out);
         self.history.take(record);

@@ -1,7 +1,12 @@
-//! The fencer makes sure a node is dead before anyone takes over what it ran.
-//! Enters: `Command::Fence` with a Raft term, devices and topology from the CIB, answers of other fencers, ends of agent runs.
-//! Leaves: `Effect::Run` for a fence agent, `Effect::Send` to other fencers, `Effect::Done` for the proven result.
-//! May touch: nothing itself; `shell` runs agents through `crate::process`.
+//! The fencer ensures that a node is down before its resources are recovered.
+//!
+//! Inputs: `Command::Fence` with a Raft term, devices and topology from the CIB, responses from
+//! other fencers, agent results.
+//!
+//! Outputs: `Effect::Run` for a fence agent, `Effect::Send` to other fencers, `Effect::Done` with
+//! the proven result.
+//!
+//! Side effects: none in the state machine; `shell` runs agents through `crate::process`.
 
 mod types;
 

@@ -1,8 +1,9 @@
-//! An operation that this fencer owns: from the question who can, over devices and levels, to its one end.
+//! A fencing operation owned by this node, from the device query through devices and topology
+//! levels to its single result.
 //!
 //! ```text
 //!   Querying ──► Executing: step by step, peer by peer ──► Done | Failed
-//!       └──────► Watchdog: nobody can, but the node resets itself ──► Done
+//!       └──────► Watchdog: no device, but the node resets itself ──► Done
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,14 +23,14 @@ use super::watchdog::{Progress, Wait};
 /// The built-in device: the node's own watchdog.
 pub(super) const WATCHDOG: &str = "watchdog";
 
-/// Its agent, which is no program. // rules/cluster §16.9
+/// The watchdog device's agent name. No such executable exists. // rules/cluster §16.9
 pub const WATCHDOG_AGENT: &str = "fence_watchdog";
 
-/// Time limits of others are multiplied by this, in percent.
+/// Factor applied to peers' timeouts, in percent.
 const MARGIN_PERCENT: u64 = 120;
 
-/// Unfencing follows at once on the configuration change that adds a device, which peers may not have
-/// applied yet. They are queried again this often, at this interval, before it fails.
+/// Unfencing immediately follows the configuration change that adds a device, which peers may not
+/// have applied yet. They are queried again this many times, at this interval, before it fails.
 const REQUERIES: u32 = 8;
 const REQUERY_MS: u64 = 250;
 
@@ -47,35 +48,35 @@ fn query(request: &Request, ask: AskId) -> Message {
     })
 }
 
-/// One operation.
+/// The state of one fencing operation.
 #[derive(Debug)]
 pub(super) struct Operation {
     pub(super) id: OpId,
-    /// When it began: milliseconds since 1970.
+    /// Start time, as Unix time in milliseconds.
     pub(super) begun_ms: i64,
     pub(super) request: Request,
-    /// Equal requests that came later and get the same result.
+    /// Identical later requests, which get the same result.
     pub(super) waiters: Vec<Request>,
     phase: Phase,
     answers: Answers,
-    /// In which life of a fencer each answer was given.
+    /// The fencer incarnation of each peer's response.
     lives: BTreeMap<NodeName, Life>,
     unanswered: BTreeMap<NodeName, AskId>,
     query_until: Mono,
     requery_at: Option<Mono>,
     requeries_left: u32,
-    /// Levels that are left, when there is a topology.
+    /// The remaining topology levels, if there is a topology.
     levels: Option<VecDeque<Vec<RscId>>>,
     steps: VecDeque<Step>,
     failed: BTreeSet<(NodeName, RscId)>,
     current: Option<Current>,
     total_until: Option<Mono>,
-    /// The requested delay is spent on the first device.
+    /// The requested delay, which applies only to the first device.
     delay: Delay,
     delegate: Option<NodeName>,
     last: Option<Failure>,
     watchdog_ms: u64,
-    /// Asks the target which life its fencer is in, should its own watchdog have to do it.
+    /// The query for the target's fencer incarnation, which watchdog self-fencing needs.
     target_ask: Option<AskId>,
     /// The self-fence command has yet to be sent, or is due again.
     self_fence_due: bool,
@@ -104,7 +105,7 @@ struct Current {
 }
 
 impl Operation {
-    /// Begins: everybody is asked.
+    /// Starts the operation by querying all peers.
     pub(super) fn begin(
         now: Now,
         id: OpId,
@@ -115,7 +116,7 @@ impl Operation {
         out: &mut Out,
     ) -> Self {
         let mut unanswered = BTreeMap::new();
-        // A dead node does not answer; it is asked only where it could have a part in it.
+        // A dead node does not respond, so the target is queried only if it may take part.
         let asks_target = request.allow_self || request.action == Action::On;
         let may_end_itself = watchdog_ms > 0 && request.action.kills();
         let mut target_ask = None;
@@ -162,7 +163,7 @@ impl Operation {
         }
     }
 
-    /// An answer of a peer; true if it was for this operation.
+    /// Handles a peer's response. Returns true if it belongs to this operation.
     pub(super) fn answer(
         &mut self,
         now: Now,
@@ -206,7 +207,7 @@ impl Operation {
         true
     }
 
-    /// A peer cannot be reached, or is gone.
+    /// Handles a peer that is unreachable or has left.
     pub(super) fn unreachable(&mut self, peer: &NodeName) {
         self.unanswered.remove(peer);
         if self
@@ -218,13 +219,13 @@ impl Operation {
         }
     }
 
-    /// A newer leader decides now.
+    /// Fails the operation because a newer term has begun.
     pub(super) fn old_term(&mut self, newest: crate::terms::Term) {
         let got = self.request.term.unwrap_or(newest);
         self.fail(Failure::OldTerm { got, newest });
     }
 
-    /// A person says so.
+    /// Completes the operation on an operator's confirmation.
     pub(super) fn confirmed(&mut self) {
         self.end = Some(Outcome {
             delegate: Some(A_HUMAN.to_owned()),
@@ -246,7 +247,8 @@ impl Operation {
         let Some(current) = &self.current else {
             return self.fail(Failure::withdrawn());
         };
-        // Only the node that has the job knows whether its agent runs. Its answer ends the step.
+        // Only the node that has the job knows whether its agent is running. Its response ends the
+        // step.
         let notice = Notice {
             record: self.record(now),
             cancel: Some(current.ask),
@@ -254,7 +256,7 @@ impl Operation {
         out.send(&current.peer, Message::Notice(notice));
     }
 
-    /// Goes as far as it can.
+    /// Advances the operation as far as possible.
     pub(super) fn settle(&mut self, now: Now, out: &mut Out) {
         if self.end.is_none() {
             self.time(now);
@@ -293,7 +295,8 @@ impl Operation {
         out.send(target, query(&self.request, ask));
     }
 
-    /// A target that can be reached ends itself at once; otherwise it would go on, and be taken for dead. // rules/cluster §16.9
+    /// Sends the self-fence command. A reachable target must reset immediately, or it would keep
+    /// running while considered dead. // rules/cluster §16.9
     fn tell_target(&mut self, out: &mut Out) {
         let target = &self.request.target;
         if let Some(life) = self.lives.get(target).copied()
@@ -314,7 +317,7 @@ impl Operation {
         }
     }
 
-    /// When time alone changes something.
+    /// Returns the next time at which a timer expires.
     pub(super) fn next_wake(&self) -> Option<Mono> {
         let phase = match self.phase {
             Phase::Querying => Some(self.requery_at.unwrap_or(self.query_until)),
@@ -324,7 +327,7 @@ impl Operation {
         phase.into_iter().chain(self.total_until).min()
     }
 
-    /// What the history says of it.
+    /// Returns the operation's history record.
     pub(super) fn record(&self, now: Now) -> Record {
         let state = match (&self.end, self.phase) {
             (Some(Outcome { result: Ok(()), .. }), _) => State::Done,
@@ -373,7 +376,7 @@ impl Operation {
         }
     }
 
-    /// Enough is known to begin, or everybody has answered.
+    /// Starts execution once a suitable device is known or all peers have responded.
     fn try_begin(&mut self, now: Now) {
         let complete = self.unanswered.is_empty();
         if self.request.action == Action::On {
@@ -461,7 +464,7 @@ impl Operation {
         self.phase = Phase::Watchdog(Wait::new(now.mono, self.watchdog_ms, self.target_renews));
     }
 
-    /// Time limits and delays of all devices that may take part.
+    /// Returns the sum of the timeouts and delays of all devices that may take part.
     fn work_ms(&self) -> u64 {
         let action = self.request.action;
         let of = |device: &RscId, action: Action| {
@@ -498,7 +501,7 @@ impl Operation {
         })
     }
 
-    /// The next thing to do; sets `current` or `end`.
+    /// Advances to the next step; sets `current` or `end`.
     fn next(&mut self, now: Now, out: &mut Out) {
         if self.withdrawn && (!self.level_begun || self.steps.is_empty()) {
             // A device that failed is reported as such.
@@ -540,7 +543,7 @@ impl Operation {
                 self.last.get_or_insert(Failure::Failed(text));
                 self.steps.clear();
             }
-            // Power that stays off on one of several supplies is no reason to call the node alive.
+            // Failing to restore one of several power supplies does not undo the fencing.
             None => self.after_step(),
         }
     }
@@ -562,7 +565,7 @@ impl Operation {
             answers: &self.answers,
             failed: &self.failed,
             complete: self.unanswered.is_empty() || self.phase == Phase::Executing,
-            // A node can unfence itself, but not switch itself on in the course of a reboot.
+            // A node can unfence itself, but cannot power itself on during a reboot.
             allow_self: match action {
                 Action::On => self.request.action == Action::On,
                 Action::Off | Action::Reboot => self.request.allow_self,
@@ -621,7 +624,7 @@ impl Operation {
         if self.withdrawn {
             return self.fail(Failure::withdrawn());
         }
-        // A new request joined while the cancellation was on its way.
+        // A new request joined while the cancellation was in transit.
         self.delay = self.request.delay;
         if self.levels.is_some() {
             self.steps.push_front(current.step);
@@ -629,7 +632,8 @@ impl Operation {
     }
 
     fn after_step(&mut self) {
-        // Without a topology the first success is the end; with one, the end of a level.
+        // Without a topology, the first success completes the operation; with one, a whole level
+        // must succeed.
         if self.levels.is_none() || self.steps.is_empty() {
             let delegate = self.delegate.as_ref().map(ToString::to_string);
             self.end = Some(Outcome {
@@ -659,11 +663,11 @@ impl Operation {
             return self.after_step();
         }
         if elsewhere && self.choose_for(&step).is_some() {
-            // Not the device, but its node: another one may use it.
+            // The node failed, not the device, so another node may try it.
             self.steps.push_front(step);
         } else {
             self.steps.clear();
-            // The next level uses its devices afresh.
+            // The next level may retry devices that failed in this one.
             self.failed.clear();
         }
     }
@@ -683,7 +687,7 @@ impl Operation {
 
     fn exhausted(&mut self, text: &str) {
         let failure = match self.last.take() {
-            // Unknown stays unknown: some device may have done it after all.
+            // A timeout stays an unknown result: a device may have fenced the node after all.
             Some(Failure::TimedOut(why)) => Failure::TimedOut(format!("{text} ({why})")),
             Some(why) => Failure::Failed(format!("{text} ({why})")),
             None => Failure::Failed(text.to_owned()),
@@ -700,7 +704,7 @@ impl Operation {
     }
 }
 
-/// Delegate of a confirmed operation.
+/// The delegate of a manually confirmed operation.
 pub const A_HUMAN: &str = "a human";
 const TOTAL: &str = "Fencing did not complete within a total timeout based on the configured timeout and \
                      retries for any devices attempted";

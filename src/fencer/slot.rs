@@ -1,4 +1,5 @@
-//! `fence_sbd` writes an order on shared disks, waits, and says that the node is dead. That is so only where the node reads it.
+//! Safety check for `fence_sbd`. The agent writes a poison pill to shared disks, waits, and reports
+//! success. That proves the node dead only if the node reads those disks.
 
 use std::path::PathBuf;
 
@@ -8,11 +9,12 @@ use super::types::{AgentRun, Target};
 use crate::sbd;
 use crate::terms::Disks;
 
-/// The agent.
+/// The agent's name.
 pub const AGENT: &str = "fence_sbd";
 
-/// Why its success would prove nothing; none for other agents, and for what ends nobody. `name_on` returns the UUID of each
-/// disk, or `None` for one that cannot be read here.
+/// Returns why the agent's success would prove nothing. Returns `None` for other agents and for
+/// actions that fence no node. `name_on` returns the UUID of each disk, or `None` for one that
+/// cannot be read here.
 pub(super) fn refusal(
     run: &AgentRun,
     name_on: impl Fn(&[&str]) -> Vec<Option<Uuid>>,
@@ -53,7 +55,8 @@ pub(super) fn refusal(
     })
 }
 
-/// Whether the disks that are written are those that are read. Each side may fail to reach some, as long as most are certain.
+/// Whether the agent writes to the disks that the node reads. Either side may fail to reach some,
+/// as long as a majority is known to match.
 fn are_read(read: Disks, written: &[Option<Uuid>]) -> bool {
     let mut known: Vec<Uuid> = written.iter().copied().flatten().collect();
     known.sort_unstable();
@@ -84,7 +87,7 @@ mod tests {
         Some(Uuid::from_u128(number))
     }
 
-    /// `/dev/N` bears the name N, and `/dev/x` can't be read.
+    /// Runs the check. `/dev/N` has UUID N, and `/dev/x` is unreadable.
     fn asked(agent: &str, disks: Disks, input: &[(&str, &str)]) -> Option<String> {
         let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let run = AgentRun {
@@ -104,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_node_that_reads_the_same_disks_is_fenced_by_them() {
+    fn sbd_fencing_requires_target_to_read_the_same_disks() {
         let one = Disks::new([id(1)]);
         let three = Disks::new([id(1), id(2), id(3)]);
         for (disks, devices, expected) in [

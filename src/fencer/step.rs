@@ -1,4 +1,4 @@
-//! What every part of the fencer is given in a step: the time, and a place for what it wants.
+//! Per-step context for all parts of the fencer: the time and the output sink.
 
 use std::collections::VecDeque;
 
@@ -7,18 +7,18 @@ use crate::terms::NodeName;
 
 use super::types::{AskId, Effect, Message};
 
-/// Time and chance as the shell brings them.
+/// Time and randomness, supplied by the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
-    /// For limits and delays.
+    /// Monotonic time, for timeouts and delays.
     pub mono: Mono,
-    /// Milliseconds since 1970, for the history.
+    /// Unix time in milliseconds, for the history.
     pub wall_ms: i64,
-    /// Any number, drawn anew for every step.
+    /// A fresh random number for each step.
     pub random: u64,
 }
 
-/// What leaves a step. Messages to ourselves come back within it.
+/// The outputs of a step. Messages to this node are processed within the same step.
 pub(super) struct Out<'a> {
     pub(super) me: &'a NodeName,
     pub(super) effects: &'a mut Vec<Effect>,

@@ -1,5 +1,5 @@
-//! Answers what tools ask of the fencer of their node beside fencing itself: which devices there are and what they can do,
-//! devices and levels by hand, the history.
+//! Handles tool requests to the local fencer other than fencing: device queries, manual
+//! registration of devices and levels, and the history.
 
 use std::collections::BTreeSet;
 
@@ -13,18 +13,18 @@ use super::types::{
     Ticket,
 };
 
-/// Under this name tools ask.
+/// The query name that tools use.
 pub const NAME: &str = "fencer";
 
-/// How long fencers may take to tell their history.
+/// Timeout for collecting the history from other fencers.
 const GATHER_MS: u64 = 2_000;
 
-/// Tools that wait.
+/// Outstanding tool requests.
 #[derive(Debug, Default)]
 pub(super) struct Tools {
-    /// For devices that can fence a node.
+    /// Requests for the devices that can fence a node.
     able: Vec<(AskId, Ticket)>,
-    /// For the history of the others.
+    /// Requests waiting for the history of other nodes.
     gathering: Vec<Gathering>,
 }
 
@@ -36,14 +36,14 @@ struct Gathering {
 }
 
 impl Tools {
-    /// A fencer told its history, or can't be reached.
+    /// Records that a peer sent its history or is unreachable.
     pub(super) fn told(&mut self, peer: &NodeName) {
         for one in &mut self.gathering {
             one.open.remove(peer);
         }
     }
 
-    /// Devices of this node answered; true when a tool wanted to know.
+    /// Handles the result of a local device query. Returns true if a tool requested it.
     pub(super) fn able(&mut self, ask: AskId, devices: &[Capability], out: &mut Out) -> bool {
         let Some(at) = self.able.iter().position(|(asked, _)| *asked == ask) else {
             return false;
@@ -54,7 +54,7 @@ impl Tools {
         true
     }
 
-    /// Tickets of tools that have waited long enough for the history.
+    /// Returns the tickets of history requests that are complete or have timed out.
     pub(super) fn gathered(&mut self, now: Now) -> Vec<Ticket> {
         let ready = |one: &mut Gathering| one.open.is_empty() || one.until <= now.mono;
         let ready = self.gathering.extract_if(.., ready);
@@ -67,7 +67,7 @@ impl Tools {
 }
 
 impl Machine {
-    /// A tool asks.
+    /// Handles a tool request.
     pub(super) fn asked(&mut self, now: Now, ticket: Ticket, question: Question, out: &mut Out) {
         let reply = match question {
             Question::Fence { target, .. } => {
@@ -147,7 +147,7 @@ impl Machine {
         out.effect(Effect::Reply(ticket, reply));
     }
 
-    /// Forgets here and everywhere. // rules/cluster §16.11
+    /// Clears the fencing history on all nodes. // rules/cluster §16.11
     pub(super) fn cleanup(&mut self, target: Option<NodeName>, out: &mut Out) {
         for peer in self.peers.iter().filter(|peer| **peer != self.me) {
             out.send(peer, Message::Cleanup(target.clone()));

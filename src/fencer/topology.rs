@@ -1,4 +1,5 @@
-//! Fencing levels: which devices, in which order, and what a reboot by several devices is. // rules/cluster §16.6
+//! Fencing topology: selects and orders devices, and splits a reboot by several devices into steps.
+//! // rules/cluster §16.6
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,10 +9,10 @@ use crate::terms::{NodeName, RscId};
 
 use super::types::{Action, Capability, Level, LevelTarget};
 
-/// Attributes of nodes, for levels that choose by one.
+/// Node attributes, for levels that select their targets by attribute.
 pub(super) type NodeAttributes = BTreeMap<NodeName, BTreeMap<String, String>>;
 
-/// The levels for a node in ascending order; none when it has none.
+/// Returns a node's levels in ascending order, or an empty list if it has none.
 pub(super) fn levels_for(
     target: &NodeName,
     levels: &[Level],
@@ -46,7 +47,7 @@ pub(super) fn levels_for(
 }
 
 fn matches_pattern(pattern: &str, target: &NodeName) -> bool {
-    // The bound keeps a hostile pattern from eating memory.
+    // The size limit keeps a malicious pattern from exhausting memory.
     let regex = RegexBuilder::new(pattern).size_limit(1 << 20).build();
     match regex {
         Ok(regex) => regex.is_match(target.as_str()),
@@ -62,9 +63,9 @@ fn matches_pattern(pattern: &str, target: &NodeName) -> bool {
 pub(super) struct Step {
     /// The device.
     pub(super) device: RscId,
-    /// What it does.
+    /// The action to run.
     pub(super) action: Action,
-    /// A failure of it is a failure of the level.
+    /// Whether a failure of this step fails the level.
     pub(super) must: bool,
 }
 
@@ -108,7 +109,7 @@ mod tests {
 
     // rules/cluster §16.6
     #[test]
-    fn the_name_wins_over_patterns_and_attributes() {
+    fn node_name_takes_precedence_over_patterns_and_attributes() {
         let node = |name: &str| LevelTarget::Node(name.into());
         let levels = [
             level(node("h1"), 2, "b"),

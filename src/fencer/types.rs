@@ -1,6 +1,6 @@
-//! The words of the fencer. Fencers of all nodes talk to each other: the one that got a [`Request`] owns the
-//! operation, asks the others what they can do ([`Message::Query`]), and has one of them do it
-//! ([`Message::Run`]). Everything ends in one [`Notice`] that all of them keep.
+//! Types and protocol of the fencer. The fencer that receives a [`Request`] owns the operation. It
+//! queries its peers for capable devices ([`Message::Query`]) and has one of them run a device
+//! ([`Message::Run`]). Every operation ends with one [`Notice`], which all fencers store.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,50 +9,51 @@ use serde::{Deserialize, Serialize};
 pub use crate::terms::FenceAction as Action;
 use crate::terms::{Disks, NodeName, RscId, Term};
 
-/// What may be asked of the fencer of this node.
+/// A request to the local fencer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Fence (or unfence) a node. The answer is [`Effect::Done`] with the same request.
+    /// Fence or unfence a node. The result is [`Effect::Done`] with the same request.
     Fence(Request),
-    /// A person vouches for the node being dead.
+    /// An operator confirms that the node is down.
     Confirm {
         /// The node.
         target: NodeName,
-        /// Who says so.
+        /// The confirming client.
         client: String,
     },
-    /// Start, stop or monitor of a device by the executor of this node. Answer: [`Effect::DeviceDone`].
+    /// Start, stop or monitor a device for the local executor. The result is
+    /// [`Effect::DeviceDone`].
     Device(DeviceCall),
 }
 
-/// A node is to be fenced.
+/// A request to fence a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// Term of who orders it; older ones are refused. None when an operator asks.
+    /// The coordinator's term; stale terms are rejected. `None` for an operator's request.
     pub term: Option<Term>,
     /// The node.
     pub target: NodeName,
-    /// What is to be done to it.
+    /// The fencing action.
     pub action: Action,
-    /// Time for one device.
+    /// The timeout per device.
     pub timeout_ms: u64,
     /// Delay before the first device.
     pub delay: Delay,
-    /// Who asks: the coordinator, or a person with a tool.
+    /// The requester: the coordinator or an operator's tool.
     pub client: String,
-    /// The node may be fenced by itself if nobody else is there.
+    /// Whether the target may fence itself if no other node can.
     pub allow_self: bool,
-    /// Given back with the result: the transition key, for the coordinator.
+    /// Returned with the result. The coordinator uses the transition key.
     pub tag: String,
-    /// Nothing is done when the same was done to the node less than this ago; 0 does it in any case.
+    /// Skip the request if the same action succeeded on the node within this time; 0 never skips.
     #[serde(default)]
     pub tolerance_ms: u64,
 }
 
-/// `priority-fencing-delay` as the request brings it.
+/// The request's `priority-fencing-delay`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Delay {
-    /// No delay but that of the device.
+    /// Only the device's own delay applies.
     #[default]
     None,
     /// Added to the delay of the device.
@@ -61,14 +62,14 @@ pub enum Delay {
     Disabled,
 }
 
-/// Identity of an operation: the node that owns it, an incarnation of its fencer, a number.
+/// Identifies an operation by its owner, the owner's fencer incarnation and a sequence number.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OpId {
     /// The owner.
     pub owner: NodeName,
     /// Differs for every start of the owner's daemon.
     pub incarnation: u64,
-    /// Counts.
+    /// The sequence number.
     pub number: u64,
 }
 
@@ -78,88 +79,88 @@ impl std::fmt::Display for OpId {
     }
 }
 
-/// Number of a question from one fencer to another, within an owner's life.
+/// Identifies a request between fencers, within one incarnation of the owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AskId(pub u64);
 
-/// A life of a fencer, as far as what it offers is concerned: the next one begins with its daemon, and when its node loses
-/// its run lease. Who asks it to run a device says which life offered that; another one does nothing, however late it is
-/// asked.
+/// A fencer incarnation, which scopes its device offers. A new one begins when the daemon starts
+/// and when the node loses its run lease. A request to run a device names the incarnation that
+/// offered it. Any other incarnation rejects the request, however late it arrives.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Life(pub u64);
 
 impl Life {
-    /// The one after this.
+    /// Returns the next incarnation.
     pub fn next(self) -> Self {
         Self(self.0.wrapping_add(1))
     }
 }
 
-/// What fencers send each other.
+/// A message between fencers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// What can you do?
+    /// Query for capable devices.
     Query(Query),
-    /// Do it.
+    /// Request to run a device.
     Run(PeerRun),
-    /// Answer to either.
+    /// Response to a query or run request.
     Answer(AskId, Answer),
-    /// An operation began, or ended.
+    /// An operation started or finished.
     Notice(Notice),
-    /// All that a fencer knows, for one that came (back).
+    /// A fencer's full history, sent to a peer that joined or rejoined.
     History(Vec<Record>),
-    /// Tell me all that you know.
+    /// Request for the full history.
     Want,
-    /// Forget the history of a node, or of all.
+    /// Clear the history of one node, or of all nodes.
     Cleanup(Option<NodeName>),
 }
 
-/// Which of your devices can do this?
+/// A query for the devices that can perform an action on a target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Query {
-    /// Number of the question.
+    /// The request id.
     pub ask: AskId,
     /// Term of the operation.
     pub term: Option<Term>,
-    /// The node that is to be fenced.
+    /// The node to fence.
     pub target: NodeName,
-    /// How.
+    /// The fencing action.
     pub action: Action,
-    /// Requested time.
+    /// The requested timeout.
     pub timeout_ms: u64,
 }
 
-/// Run a device.
+/// A request to run a device.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerRun {
-    /// Number of the question.
+    /// The request id.
     pub ask: AskId,
-    /// Term of the operation; a fencer that knows a newer one refuses.
+    /// Term of the operation. A fencer that knows a newer term rejects the request.
     pub term: Option<Term>,
-    /// The life of the fencer that is asked, in which it offered this.
+    /// The incarnation in which the receiving fencer offered the device.
     pub life: Life,
     /// The operation.
     pub op: OpId,
     /// The device.
     pub device: RscId,
-    /// The node that is to be fenced.
+    /// The node to fence.
     pub target: NodeName,
-    /// What the device does.
+    /// The fencing action.
     pub action: Action,
-    /// Requested time.
+    /// The requested timeout.
     pub timeout_ms: u64,
     /// Requested delay.
     pub delay: Delay,
 }
 
-/// Answers between fencers.
+/// A response between fencers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// Devices that can do it, in this life of the fencer.
+    /// The capable devices, and the fencer incarnation that offers them.
     Capable(Life, Vec<Capability>),
-    /// The device did it, or why not.
+    /// The result of running the device.
     Ran(Result<(), Failure>),
-    /// The question came from a deposed leader.
+    /// The request came from a deposed leader.
     OldTerm(Term),
 }
 
@@ -168,46 +169,46 @@ pub enum Answer {
 pub struct Capability {
     /// The device.
     pub device: RscId,
-    /// It worked on that node since it was registered.
+    /// Whether the device has worked on that node since it was registered.
     pub verified: bool,
-    /// Longest time it may take for each action, retries included (`pcmk_*_timeout`).
+    /// Timeout per action, including retries (`pcmk_*_timeout`).
     pub timeout_ms: BTreeMap<Action, u64>,
-    /// Longest delay before it for each action.
+    /// Maximum delay per action.
     pub delay_ms: BTreeMap<Action, u64>,
-    /// The node must be let in by this device before it may run resources.
+    /// Whether this device must unfence the node before it may run resources.
     pub unfences: bool,
-    /// It can do `on`.
+    /// Whether the device supports `on`.
     pub supports_on: bool,
     /// `on` is run by the target itself.
     pub on_target: bool,
-    /// It does a reboot by `off` alone (`pcmk_reboot_action=off`).
+    /// Whether `reboot` is remapped to `off` (`pcmk_reboot_action=off`).
     pub reboot_is_off: bool,
 }
 
 /// Why fencing failed. A timeout is *unknown*: never success.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Failure {
-    /// No device for the target, anywhere.
+    /// No node has a device for the target.
     #[error("no fence device can fence '{0}': configure one whose pcmk_host_list names it")]
     NoDevice(NodeName),
-    /// Time ran out; nobody knows whether the node is dead.
+    /// The operation timed out, so the node's state is unknown.
     #[error("{0}")]
     TimedOut(String),
-    /// An agent said no.
+    /// An agent reported a failure.
     #[error("{0}")]
     Failed(String),
     /// An agent could not be run.
     #[error("{0}")]
     CannotRun(String),
-    /// The fencer that was asked did not answer.
+    /// The peer's fencer did not respond.
     #[error("fencer of {0} is not reachable")]
     Unreachable(NodeName),
-    /// Ordered by a deposed leader.
+    /// The request came from a deposed leader.
     #[error("order of term {got}, but term {newest} is known")]
     OldTerm {
-        /// Of the order.
+        /// The request's term.
         got: Term,
-        /// The newest one seen.
+        /// The newest term seen.
         newest: Term,
     },
     /// A secret that the device needs is missing.
@@ -230,19 +231,19 @@ impl Failure {
     }
 }
 
-/// How an operation ended.
+/// The result of an operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// Who did it: a node, or `a human`.
+    /// The delegate: a node, or `a human` for a manual confirmation.
     pub delegate: Option<String>,
-    /// Whether it did.
+    /// Success, or the failure.
     pub result: Result<(), Failure>,
 }
 
-/// What all fencers are told about an operation.
+/// An operation update sent to all fencers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {
-    /// The operation as the history keeps it.
+    /// The operation's history record.
     pub record: Record,
     /// Cancels the [`PeerRun`] of this operation with this number. Older peers ignore the field and
     /// finish the run.
@@ -257,17 +258,17 @@ pub struct Record {
     pub op: OpId,
     /// The node.
     pub target: NodeName,
-    /// What was asked for.
+    /// The requested action.
     pub action: Action,
-    /// Node whose fencer owns it.
+    /// The node whose fencer owns the operation.
     pub origin: NodeName,
-    /// Who asked.
+    /// The requester.
     pub client: String,
-    /// Who did it.
+    /// The delegate that performed the fencing.
     pub delegate: Option<String>,
-    /// When it ended: milliseconds since 1970.
+    /// Completion time, as Unix time in milliseconds.
     pub completed_ms: Option<i64>,
-    /// Where it stands.
+    /// The operation's state.
     pub state: State,
     /// Why it failed.
     pub reason: Option<String>,
@@ -282,18 +283,18 @@ impl Record {
 /// State of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
-    /// Peers are being asked.
+    /// Peers are being queried for devices.
     Querying,
-    /// A device works.
+    /// A device is running.
     Executing,
     /// The node is fenced.
     Done,
-    /// It is not, or nobody knows.
+    /// Fencing failed, or its result is unknown.
     Failed,
 }
 
 impl State {
-    /// The word that tools show.
+    /// Returns the state name that tools display.
     pub fn as_str(self) -> &'static str {
         match self {
             State::Querying | State::Executing => "pending",
@@ -316,7 +317,7 @@ pub struct Device {
     pub provides_unfencing: bool,
 }
 
-/// Without the values of parameters, which may be passwords.
+/// Omits parameter values, which may be passwords.
 impl std::fmt::Debug for Device {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Device")
@@ -327,7 +328,7 @@ impl std::fmt::Debug for Device {
     }
 }
 
-/// What an agent's metadata says it can do.
+/// An agent's capabilities, from its metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Features {
     /// Names of its actions.
@@ -336,7 +337,7 @@ pub struct Features {
     pub plug: bool,
     /// Has parameter `port`.
     pub port: bool,
-    /// `on` is automatic or required: it unfences.
+    /// Whether the agent unfences: `on` is automatic or required.
     pub unfences: bool,
     /// Actions that the target runs itself.
     pub on_target: BTreeSet<String>,
@@ -345,11 +346,11 @@ pub struct Features {
 /// One `fencing-level`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Level {
-    /// Whose level it is.
+    /// The nodes that the level applies to.
     pub target: LevelTarget,
-    /// 1 to 9, in this order.
+    /// The level's index, 1 to 9. Levels are tried in ascending order.
     pub index: u32,
-    /// All of these, in this order.
+    /// The devices, which must all succeed, in order.
     pub devices: Vec<RscId>,
 }
 
@@ -367,30 +368,30 @@ pub enum LevelTarget {
 /// Start, stop or monitor of a device.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceCall {
-    /// Given back with the answer.
+    /// Returned with the result.
     pub call: u64,
     /// The device.
     pub device: Device,
-    /// What is asked.
+    /// The requested action.
     pub verb: DeviceVerb,
-    /// Time limit.
+    /// The timeout, in milliseconds.
     pub timeout_ms: u64,
 }
 
-/// What is asked of a device.
+/// A resource action on a device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeviceVerb {
     /// Register, then monitor.
     Start,
     /// Unregister.
     Stop,
-    /// Ask the device whether it works.
+    /// Check that the device works.
     Monitor,
-    /// Is it started here?
+    /// Check whether the device is started on this node.
     Probe,
 }
 
-/// Number of an agent run within the life of this fencer.
+/// Identifies an agent run within this fencer instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RunId(pub u64);
 
@@ -401,28 +402,28 @@ pub struct AgentRun {
     pub agent: String,
     /// The device, for messages.
     pub device: RscId,
-    /// The word that goes to the agent.
+    /// The action name passed to the agent.
     pub action: String,
     /// `NAME=VALUE` lines.
     pub input: Vec<(String, String)>,
-    /// Time limit.
+    /// The timeout, in milliseconds.
     pub timeout_ms: u64,
-    /// Whom it is to end, if that is what it does.
+    /// The node to fence, if the action fences one.
     pub target: Option<Target>,
 }
 
-/// A node that is to be ended.
+/// A node to be fenced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
-    /// Its name.
+    /// The node's name.
     pub node: NodeName,
-    /// In which life it has said the following.
+    /// The incarnation that reported `disks`.
     pub life: u64,
-    /// The shared disks on which it obeys its slot.
+    /// The shared disks on which the node watches its SBD slot.
     pub disks: Disks,
 }
 
-/// Values may be passwords.
+/// Omits input values, which may be passwords.
 impl std::fmt::Debug for AgentRun {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let names: Vec<&str> = self.input.iter().map(|(name, _)| name.as_str()).collect();
@@ -436,73 +437,74 @@ impl std::fmt::Debug for AgentRun {
     }
 }
 
-/// A tool that waits.
+/// Identifies an outstanding tool request.
 pub type Ticket = u64;
 
-/// What a tool asks. Travels as JSON.
+/// A request from a tool, encoded as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Question {
-    /// Fence a node, and say how it ended. For the daemon: it waits for the end.
+    /// Fence a node and return the result. The daemon handles this request and waits for
+    /// completion.
     Fence {
         /// The node.
         target: NodeName,
-        /// What is to be done to it.
+        /// The fencing action.
         action: Action,
-        /// Time for one device.
+        /// The timeout per device.
         timeout_ms: u64,
         /// Delay before the first device.
         delay: Delay,
-        /// Nothing is done when it was done less than this ago.
+        /// Skip the request if the same action succeeded within this time.
         tolerance_ms: u64,
-        /// Who asks.
+        /// The requester.
         client: String,
     },
-    /// All devices that this node may use.
+    /// List the devices that this node may use.
     Registered,
-    /// Those of them that can fence a node.
+    /// List the local devices that can fence a node, with a timeout.
     Able(NodeName, u64),
-    /// Whom a device can fence, and how long the answer may take.
+    /// List a device's targets, with a timeout.
     Targets(RscId, u64),
-    /// Whether a device works, and how long the answer may take.
+    /// Check that a device works, with a timeout.
     Status(RscId, u64),
-    /// A device that the configuration does not have; until the daemon ends.
+    /// Register a device outside the configuration, until the daemon exits.
     Register(Device),
-    /// Forget such a device.
+    /// Remove a manually registered device.
     Deregister(RscId),
-    /// A level that the configuration does not have; until the daemon ends.
+    /// Register a level outside the configuration, until the daemon exits.
     Level(Level),
-    /// Forget a level, or all levels for this target when the index is 0.
+    /// Remove a level, or all levels for this target if the index is 0.
     Unlevel(LevelTarget, u32),
-    /// What was fenced; asked of all nodes first.
+    /// Return the fencing history.
     History {
-        /// Ask the others, too.
+        /// Whether to collect the history from the other nodes first.
         gather: bool,
     },
-    /// Forget what was fenced, everywhere: of one node, or of all.
+    /// Clear the history of one target, or of all, on every node.
     Cleanup(Option<NodeName>),
 }
 
-/// The answer.
+/// The reply to a tool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// Done.
+    /// The request succeeded.
     Done,
-    /// Devices, or nodes.
+    /// Device or node names.
     Names(Vec<String>),
     /// The history.
     History(Vec<Record>),
-    /// There is no such device here.
+    /// The device does not exist on this node.
     NoDevice(RscId),
-    /// Not done.
+    /// The request failed.
     Failed(Failure),
 }
 
-/// What happened.
+/// An input to the fencer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// Somebody asks.
+    /// A command arrived.
     Command(Box<Command>),
-    /// A tool asks; answered by [`Effect::Reply`].
+    /// A tool request, answered by [`Effect::Reply`].
     Asked(Ticket, Question),
     /// Devices and levels of the configuration changed.
     Configured {
@@ -510,18 +512,20 @@ pub enum Event {
         devices: Vec<Device>,
         /// Topology.
         levels: Vec<Level>,
-        /// Permanent attributes of nodes, for levels that want one.
+        /// Permanent node attributes, for levels that select by attribute.
         node_attributes: BTreeMap<NodeName, BTreeMap<String, String>>,
-        /// Nodes that their watchdog has reset so many milliseconds after they fell silent.
+        /// For each node with a watchdog, the milliseconds after it becomes unresponsive by which
+        /// it has been reset.
         watchdogs: BTreeMap<NodeName, u64>,
-        /// In which life each node is, and on which shared disks it obeys its slot in that.
+        /// Each node's incarnation, and the shared disks on which that incarnation watches its SBD
+        /// slot.
         slots: BTreeMap<NodeName, (u64, Disks)>,
     },
-    /// Fencers that can be reached now, this one included.
+    /// The reachable fencers, including this one.
     Peers(BTreeSet<NodeName>),
     /// A newer term was seen.
     TermSeen(Term),
-    /// This node holds no run lease any more: what it has offered is void.
+    /// This node lost its run lease, so its device offers are void.
     LeaseLost,
     /// Asks the local power devices whether a suspected node is off; see [`Effect::PoweredOff`]. May
     /// be sent at any rate: the fencer starts at most one query per second and node.
@@ -533,29 +537,29 @@ pub enum Event {
     /// The nodes whose run lease is still being renewed. They feed their watchdog, so watchdog
     /// fencing does not succeed for them.
     Renewing(BTreeSet<NodeName>),
-    /// A fencer says something.
+    /// A message from another fencer.
     Message(NodeName, Message),
-    /// What was sent to a fencer did not arrive.
+    /// A message to a fencer could not be delivered.
     Unreachable(NodeName),
-    /// An agent ended: exit status, standard output, reason when it failed.
+    /// An agent run finished.
     Ended {
         /// The run.
         run: RunId,
-        /// Exit status, or why there is none.
+        /// The exit code, or the failure.
         result: Result<i32, Failure>,
         /// Standard output.
         output: String,
     },
-    /// Metadata was read, or could not be.
+    /// Metadata was read, or reading it failed.
     Features(String, Option<Features>),
-    /// Nothing but time.
+    /// A timer expired.
     Tick,
 }
 
-/// What the shell must do or pass on.
+/// An output for the driver to perform or forward.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Run a fence agent; its end comes back as [`Event::Ended`].
+    /// Run a fence agent. The result returns as [`Event::Ended`].
     Run(RunId, AgentRun),
     /// Kill a running agent whose result is no longer needed.
     Kill(RunId),
@@ -563,20 +567,21 @@ pub enum Effect {
     PoweredOff(NodeName),
     /// Read the metadata of an agent.
     ReadFeatures(String),
-    /// Tell another fencer.
+    /// Send a message to another fencer.
     Send(NodeName, Message),
-    /// An operation that was asked for here has ended. For the coordinator, and for the status section.
+    /// An operation requested on this node has finished. Used by the coordinator and for the status
+    /// section.
     Done(Request, OpId, Outcome),
-    /// An operation of anybody ended: for alerts and status displays.
+    /// An operation of any owner has finished. Used for alerts and status.
     Ended(Record),
-    /// A device call ended: exit status and reason as the executor wants them.
+    /// A device call finished, with the result for the executor.
     DeviceDone {
         /// The call.
         call: u64,
-        /// 0, 1, 5 or 7, or why there is none.
+        /// Exit code 0, 1, 5 or 7, or the failure.
         result: Result<i32, Failure>,
     },
-    /// Tell the tool.
+    /// Reply to a tool.
     Reply(Ticket, Reply),
     /// The history changed.
     Changed,

@@ -20,7 +20,7 @@ pub(super) struct Wait {
     resend_at: Mono,
 }
 
-/// Where a [`Wait`] stands.
+/// The state of a [`Wait`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Progress {
     Waiting,

@@ -1,4 +1,4 @@
-//! Small real fence agents under a real fencer.
+//! Tests that run small fence agents in a real fencer.
 
 use std::os::unix::fs::PermissionsExt;
 

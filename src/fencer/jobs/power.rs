@@ -15,14 +15,15 @@ use super::{Job, Jobs, Kind, LIST_GOOD_MS, STATUS_OFF};
 
 /// Shortest time between the starts of two queries for one node.
 const INTERVAL_MS: u64 = 1_000;
-/// Time limit of an agent call, unless the device sets its own.
+/// Timeout of an agent call, unless the device sets its own.
 const TIMEOUT_MS: u64 = 10_000;
 
 /// The current or latest query for one node.
 #[derive(Debug)]
 pub(super) struct PowerQuery {
     began: Mono,
-    /// Devices still to be asked, by topology level. The node is off when one level is used up.
+    /// Devices still to be queried, by topology level. The node is off once all devices of one
+    /// level report that.
     levels: VecDeque<VecDeque<RscId>>,
     /// The running call of the first device of the first level.
     call: Option<(RunId, Call)>,

@@ -1,4 +1,4 @@
-//! Several fencers on a wire that carries their messages at once, and agents that end as told.
+//! Tests with several fencers, instant message delivery and scripted agent results.
 
 mod devices;
 mod takeover;
@@ -11,12 +11,12 @@ use crate::fencer::{
 };
 use crate::terms::Disks;
 
-/// What a node's agents do, and what happened there.
+/// A network of fencers, with their agent runs and a log.
 struct Net {
     nodes: BTreeMap<NodeName, Machine>,
-    /// Nodes whose fencer answers no message.
+    /// Nodes whose fencer receives no messages.
     deaf: BTreeSet<NodeName>,
-    /// Runs that wait for their end: node, number, call.
+    /// Unfinished agent runs: node, run id, call.
     runs: Vec<(NodeName, RunId, AgentRun)>,
     log: Vec<String>,
     ms: u64,
@@ -67,7 +67,7 @@ impl Net {
         }
     }
 
-    /// Gives an event to a node and carries all messages that follow.
+    /// Sends an event to a node and delivers all resulting messages.
     fn tell(&mut self, node: &str, event: Event) {
         let mut todo = VecDeque::from([(NodeName::from(node), event)]);
         while let Some((node, event)) = todo.pop_front() {
@@ -150,7 +150,7 @@ impl Net {
         self.tell(node, Event::Command(Box::new(Command::Device(call))));
     }
 
-    /// The oldest run that waits ends.
+    /// Finishes the oldest run.
     fn end(&mut self, rc: i32) {
         self.end_with(Ok(rc), "");
     }
@@ -201,7 +201,7 @@ fn request(target: &str) -> Request {
 const ALL: &[(&str, &str)] = &[("pcmk_host_list", "h1 h2 h3")];
 
 #[test]
-fn a_peer_with_the_device_does_it() {
+fn peer_with_device_executes_fencing() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     net.configure(&["h2"], &[("f", ALL)], &[]);
     net.fence("h1", "h3", Action::Reboot);
@@ -219,7 +219,7 @@ fn a_peer_with_the_device_does_it() {
 }
 
 #[test]
-fn nobody_can() {
+fn fencing_fails_without_capable_device() {
     let mut net = Net::new(&["h1", "h2"]);
     net.configure(&["h1"], &[("f", &[("pcmk_host_list", "h7")])], &[]);
     net.fence("h1", "h2", Action::Off);
@@ -228,7 +228,7 @@ fn nobody_can() {
 }
 
 #[test]
-fn a_dead_peer_is_not_waited_for_when_somebody_verified_can() {
+fn verified_device_is_used_without_waiting_for_dead_peer() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
     net.deaf.insert("h2".into());
@@ -244,7 +244,7 @@ fn a_dead_peer_is_not_waited_for_when_somebody_verified_can() {
 }
 
 #[test]
-fn a_deaf_peer_is_waited_for_and_then_left() {
+fn unresponsive_peer_is_awaited_until_unreachable() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
     net.deaf.insert("h2".into());
@@ -257,7 +257,7 @@ fn a_deaf_peer_is_waited_for_and_then_left() {
 }
 
 #[test]
-fn failures_are_tried_again_and_then_elsewhere() {
+fn failure_is_retried_then_moved_to_another_peer() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
     net.fence("h1", "h3", Action::Off);
@@ -300,7 +300,7 @@ fn a_timeout_is_unknown_and_never_success() {
 }
 
 #[test]
-fn an_agent_host_that_says_nothing_ends_in_time() {
+fn missing_agent_result_times_out() {
     let mut net = Net::new(&["h1", "h2"]);
     net.configure(&["h1"], &[("f", ALL)], &[]);
     net.fence("h1", "h2", Action::Off);
@@ -330,7 +330,7 @@ fn equal_requests_are_one_operation() {
 }
 
 #[test]
-fn levels_and_a_reboot_of_two_supplies() {
+fn topology_falls_back_and_reboots_dual_power_supplies() {
     let mut net = Net::new(&["h1", "h2"]);
     net.configure(
         &["h1"],
@@ -367,7 +367,7 @@ fn all_levels_fail() {
 }
 
 #[test]
-fn delays_hold_the_first_device_only() {
+fn delay_applies_to_first_device_only() {
     let mut net = Net::new(&["h1", "h2"]);
     let slow = &[("pcmk_host_list", "h2"), ("pcmk_delay_base", "2s")];
     net.configure(&["h1"], &[("f", slow)], &[]);
@@ -404,7 +404,7 @@ fn one_action_at_a_time_per_device() {
 }
 
 #[test]
-fn a_dynamic_list_is_asked_once_and_falls_back() {
+fn dynamic_list_is_cached() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     net.configure(&["h1"], &[("f", &[])], &[]);
     net.fence("h1", "h2", Action::Off);
@@ -422,12 +422,12 @@ fn a_dynamic_list_is_asked_once_and_falls_back() {
 }
 
 #[test]
-fn orders_of_a_deposed_leader_fence_nobody() {
+fn requests_of_deposed_leader_are_rejected() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     let slow = &[("pcmk_host_list", "h3"), ("pcmk_delay_base", "2s")];
     net.configure(&["h2"], &[("f", slow)], &[]);
     net.fence("h1", "h3", Action::Off);
-    // While the delay runs, h2 hears of a newer term.
+    // During the delay, h2 learns of a newer term.
     net.tell("h2", Event::TermSeen(Term(2)));
     let log = net.log();
     assert_eq!(
@@ -445,7 +445,7 @@ fn orders_of_a_deposed_leader_fence_nobody() {
 }
 
 #[test]
-fn what_a_fencer_has_offered_is_void_when_its_node_has_lost_its_lease() {
+fn offered_devices_are_void_after_lease_loss() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     net.configure(&["h2"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
     let run = PeerRun {
@@ -467,7 +467,7 @@ fn what_a_fencer_has_offered_is_void_when_its_node_has_lost_its_lease() {
     net.tell("h2", asked.clone());
     assert_eq!(net.log(), "h2: f off h3");
     net.end(0);
-    // Held up on its way: a new leader may have h3 back by now, and h2 has yet to hear of it.
+    // The request is delayed. A new leader may have readmitted h3 by now without h2 knowing.
     net.tell("h2", Event::LeaseLost);
     net.tell("h2", asked);
     assert_eq!(net.log(), "", "nothing was run");
@@ -476,7 +476,7 @@ fn what_a_fencer_has_offered_is_void_when_its_node_has_lost_its_lease() {
 }
 
 #[test]
-fn a_device_is_not_tried_again_for_a_deposed_leader() {
+fn device_is_not_retried_for_deposed_leader() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     net.configure(&["h2"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
     net.fence("h1", "h3", Action::Off);
@@ -498,7 +498,7 @@ fn a_device_is_not_tried_again_for_a_deposed_leader() {
 }
 
 #[test]
-fn a_person_confirms() {
+fn manual_confirmation_completes_fencing() {
     let mut net = Net::new(&["h1", "h2"]);
     net.configure(&["h1"], &[("f", ALL)], &[]);
     net.fence("h1", "h2", Action::Reboot);
@@ -516,9 +516,9 @@ fn a_person_confirms() {
     assert_eq!(net.log(), "h1: done h3 by a human");
 }
 
-/// The agent says that it is dead, and the node that it can't have read the order.
+/// The agent reports success, but the node reports that it cannot have read the poison pill.
 #[test]
-fn an_order_on_a_disk_that_was_lost_meanwhile_proves_nothing() {
+fn poison_pill_on_lost_disk_proves_nothing() {
     let mut net = Net::new(&["h1", "h2"]);
     let disks = Disks::new([Some(uuid::Uuid::from_u128(7))]);
     let configured = |slot| Event::Configured {
@@ -533,7 +533,7 @@ fn an_order_on_a_disk_that_was_lost_meanwhile_proves_nothing() {
     };
     for (meanwhile, end) in [
         ((1, disks), "done h2 by h1"),
-        // It is back already, and has not said anything yet.
+        // The node has already restarted and has not reported its disks yet.
         ((2, Disks::NONE), "done h2 by h1"),
         ((1, Disks::NONE), "d reboot h2"),
     ] {
@@ -559,7 +559,7 @@ fn an_order_on_a_disk_that_was_lost_meanwhile_proves_nothing() {
 }
 
 #[test]
-fn watchdog_when_nobody_can() {
+fn watchdog_is_used_when_no_device_can_fence() {
     let mut net = Net::new(&["h1", "h2"]);
     let event = Event::Configured {
         devices: Vec::new(),
@@ -580,7 +580,7 @@ fn watchdog_when_nobody_can() {
     net.at(10_000);
     assert_eq!(net.log(), "h1: done h2 by watchdog");
     net.deaf.clear();
-    // A node that has none is not reset by it, however long one waits.
+    // A node without a watchdog is never reset, however long the wait.
     net.fence("h1", "h3", Action::Off);
     let log = net.log();
     assert!(
@@ -604,7 +604,7 @@ fn a_device_without_reboot_switches_off() {
 }
 
 #[test]
-fn the_life_of_a_device_resource() {
+fn device_resource_lifecycle() {
     let mut net = Net::new(&["h1"]);
     net.configure(&["h1"], &[("f", &[])], &[]);
     net.call("h1", 1, DeviceVerb::Probe);
@@ -643,7 +643,8 @@ fn unfencing_uses_every_device_that_unfences() {
 }
 
 mod random {
-    //! Lost messages, agents that lie down, new terms: every request has one end, and a success is true.
+    //! Property test with lost messages, failing agents and new terms: every request completes
+    //! exactly once, and every reported success is real.
 
     use proptest::prelude::*;
 
@@ -679,7 +680,7 @@ mod random {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn every_request_has_one_true_end(moves in moves(), levels in any::<bool>()) {
+        fn every_request_completes_once_without_false_success(moves in moves(), levels in any::<bool>()) {
             let mut net = Net::new(&NODES);
             let levels: &[&str] = if levels { &["a,b", "c"] } else { &[] };
             net.configure(&NODES, &[("a", ALL), ("b", ALL), ("c", ALL)], levels);
@@ -729,7 +730,7 @@ mod random {
                 }
                 check(&mut net, &proven);
             }
-            // Agents end at last, and time goes on.
+            // Let all agents finish and all timers expire.
             for _ in 0..60 {
                 while !net.runs.is_empty() {
                     net.end(1);
@@ -742,12 +743,12 @@ mod random {
 }
 
 #[test]
-fn who_comes_learns_what_happened_and_a_cleanup_is_for_all() {
+fn new_peer_receives_history_and_cleanup_reaches_all_nodes() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     net.configure(&["h2"], &[("f", ALL)], &[]);
     net.fence("h1", "h3", Action::Off);
     net.end(0);
-    // A daemon that starts again knows nothing, and asks those that it can reach.
+    // A restarted daemon has no history and requests it from reachable peers.
     net.nodes.insert("h3".into(), Machine::new("h3".into(), 2));
     let all = BTreeSet::from(["h1".into(), "h2".into(), "h3".into()]);
     net.tell("h3", Event::Peers(all));
@@ -761,7 +762,7 @@ fn who_comes_learns_what_happened_and_a_cleanup_is_for_all() {
 }
 
 #[test]
-fn a_tool_hears_of_devices_levels_and_the_history_of_all() {
+fn answers_tool_queries_for_devices_levels_and_history() {
     let mut net = Net::new(&["h1", "h2"]);
     let by_hand = crate::fencer::device::example("g", &[("pcmk_host_list", "h2 h9")]);
     let ask = |net: &mut Net, question| {
@@ -799,7 +800,7 @@ fn a_tool_hears_of_devices_levels_and_the_history_of_all() {
     );
     net.end(0);
     assert_eq!(net.log(), "h1: tool 1 Done");
-    // The configuration knows nothing of it, and does not take it away.
+    // A configuration change does not remove a manually registered device.
     net.configure(&["h1"], &[], &[]);
     let level = |index, device: &str| Level {
         target: LevelTarget::Node("h2".into()),
@@ -831,7 +832,7 @@ fn a_tool_hears_of_devices_levels_and_the_history_of_all() {
 }
 
 #[test]
-fn what_was_just_done_is_not_done_again_when_that_is_enough() {
+fn recent_fencing_within_tolerance_is_not_repeated() {
     let mut net = Net::new(&["h1"]);
     net.configure(&["h1"], &[("f", ALL)], &[]);
     net.at(50_000);
@@ -856,7 +857,7 @@ fn what_was_just_done_is_not_done_again_when_that_is_enough() {
 }
 
 #[test]
-fn a_person_confirms_on_another_node() {
+fn manual_confirmation_on_another_node_completes_fencing() {
     let mut net = Net::new(&["h1", "h2", "h3"]);
     net.configure(&["h1"], &[("f", ALL)], &[]);
     net.fence("h1", "h2", Action::Reboot);
@@ -871,7 +872,7 @@ fn a_person_confirms_on_another_node() {
 }
 
 #[test]
-fn a_device_that_hangs_keeps_no_other_from_being_used() {
+fn hung_device_does_not_block_other_devices() {
     let mut net = Net::new(&["h1", "h2"]);
     let devices = [("a", ALL), ("b", &[][..])];
     net.configure(&["h1"], &devices, &[]);
