@@ -1,5 +1,5 @@
-//! By whose right this node's coordinator acts: put together from the lease, from who leads, and from
-//! whether this node has read everything that was written before it led.
+//! Derives the coordinator's authority from the lease, the Raft leadership, and whether this node
+//! has applied all entries from before its term.
 
 use crate::clock::Mono;
 use crate::coordinator::Authority;
@@ -7,36 +7,38 @@ use crate::raft::Leadership;
 use crate::seeded::{Bug, seeded};
 use crate::terms::Term;
 
-/// What is known.
+/// The inputs that determine the authority.
 #[derive(Debug, Clone)]
 pub(crate) struct Knowledge {
     /// When this daemon started.
     pub(crate) started: Mono,
-    /// The lease: `None` until the first one.
+    /// Whether the lease is held; `None` before the first lease.
     pub(crate) held: Option<bool>,
-    /// The incarnation of the newest lease: results are of this life of the node. `None` until the first one.
+    /// The incarnation of the newest lease, to which results are attributed; `None` before the
+    /// first lease.
     pub(crate) life: Option<u64>,
-    /// Who leads.
+    /// The Raft leadership.
     pub(crate) leadership: Leadership,
-    /// The newest term of ours in which everything older is known to be applied here.
+    /// The newest term led by this node in which all older entries are known to be applied locally.
     pub(crate) caught_up: Option<Term>,
-    /// How long a daemon that never held a lease waits before it takes itself for cut off.
+    /// How long a daemon that has never held a lease waits before it considers itself partitioned.
     pub(crate) patience_ms: u64,
-    /// This node runs resources at all.
+    /// Whether this node runs resources.
     pub(crate) runs_resources: bool,
-    /// This node is leaving and cannot ask the cluster for leave.
+    /// Whether this node is shutting down and cannot request a graceful shutdown from the cluster.
     pub(crate) leaving_alone: bool,
-    /// Of two nodes without a witness, it is not known which one is dead: what runs here goes on, and nothing is decided.
+    /// Two-node mode: it is unknown which node is down, so local resources keep running and nothing
+    /// is scheduled.
     pub(crate) undecided: bool,
 }
 
 impl Knowledge {
-    /// The authority that follows.
+    /// Returns the resulting authority.
     pub(crate) fn authority(&self, now: Mono) -> Authority {
         let term = self.leadership.term;
         let cut_off = match self.held {
             Some(held) => !held,
-            // Whatever an earlier life of this daemon left running is nobody's by now.
+            // Resources left running by an earlier daemon are no longer covered by any lease.
             None => now.since(self.started) >= self.patience_ms,
         };
         if cut_off && self.undecided && !self.leaving_alone {
@@ -75,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_nodes_one_that_is_cut_off_waits_for_proof_with_what_it_runs() {
+    fn partitioned_node_in_two_node_mode_waits_for_proof() {
         let mut k = knowledge();
         (k.held, k.undecided) = (Some(false), true);
         assert_eq!(k.authority(Mono(1_100)), Authority::None);
@@ -84,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_leads_before_everything_older_is_applied() {
+    fn leader_has_no_authority_until_caught_up() {
         let mut k = knowledge();
         k.held = Some(true);
         k.leadership = Leadership {
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_daemon_without_a_first_lease_takes_itself_for_cut_off_after_a_while() {
+    fn daemon_without_first_lease_acts_alone_after_timeout() {
         let k = knowledge();
         assert_eq!(k.authority(Mono(2_900)), Authority::None);
         assert_eq!(k.authority(Mono(3_000)), Authority::Alone(Term(0)));

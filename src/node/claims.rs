@@ -1,4 +1,5 @@
-//! This node's side of the ownership record: the claims and releases that travel with its reports.
+//! This node's side of the ownership record: the claims and releases that are written with its
+//! reports.
 
 use super::stop_rules::StopRules;
 use crate::cib::status::node_state::{NodeState, Place};
@@ -23,7 +24,7 @@ impl Claims<'_> {
         match report {
             Report::Pending(execution) => self.pending(execution).into_iter().collect(),
             Report::Result(execution) => self.result(execution, "").into_iter().collect(),
-            // Repeated results may be older than a start that is under way.
+            // Repeated results may be older than a pending start.
             Report::Known(all) => {
                 let is_settled =
                     |it: &&Execution| !self.find(&it.op.rsc).is_some_and(|it| it.is_pending());
@@ -101,7 +102,8 @@ impl Claims<'_> {
         ownership::release(&self.place.id, rsc.as_str(), condition)
     }
 
-    /// An existing undertaking stays: the node changes it separately, after its guard has the new one.
+    /// Builds a claim. An existing undertaking is kept: the node changes it separately, after its
+    /// guard has the new one.
     fn claim(&self, rsc: &RscId) -> Element {
         let id = self.place.id.as_str();
         let is_guest =
@@ -137,7 +139,7 @@ pub(crate) fn guarded_targets(cib: &Cib, write: &Command, source: &str) -> Vec<(
         .collect()
 }
 
-/// Fence devices run nowhere, and a connection ends with its daemon.
+/// Fence devices have nothing to stop, and a connection ends with its daemon.
 fn is_tracked(execution: &Execution) -> bool {
     !execution.agent.is_fencing() && !execution.agent.is_connection()
 }

@@ -1,5 +1,5 @@
-//! One machine's word in another machine's words. Pure: the daemon and its simulation both ask here, so that what
-//! is simulated is what runs.
+//! Conversions between the types of the node's components. Pure, and shared by the daemon and the
+//! simulation so that both run the same code.
 
 use super::devices;
 use crate::cib::Cib;
@@ -14,7 +14,7 @@ use crate::terms::{Disks, NodeId, NodeName, Pledge, Term, TransitionKey, Verb};
 /// The coordinator's name as a client of the fencer and of the CIB.
 pub(crate) const COORDINATOR: &str = "coordinator";
 
-/// What presence knows of a node, for the coordinator.
+/// Converts a failure detector state for the coordinator.
 pub(crate) fn peer(state: PeerState) -> Peer {
     match state {
         PeerState::Alive { incarnation } => Peer::Alive { incarnation },
@@ -30,12 +30,13 @@ pub(crate) fn started(id: NodeId, Startup { boot, resumed }: Startup) -> coordin
     coordinator::Event::Started(id, coordinator::Startup { boot, resumed })
 }
 
-/// Whether what runs here goes on without a lease: if the CIB says so, and the leader that granted the lease knew it.
+/// Whether resources keep running without a lease. The CIB must allow it, and the leader that
+/// granted the lease must have known that.
 pub(crate) fn keeps(cib: &Cib, may_keep: bool) -> bool {
     may_keep && devices::goes_on_without_quorum(cib)
 }
 
-/// What this node does when its lease runs out, for its leader. The guard has to know it before.
+/// Returns this node's lease-expiry policy for the leader. The guard must be told first.
 pub(crate) fn pledge(cib: &Cib, watchdog_ms: u64, disks: Disks) -> Pledge {
     Pledge {
         lets_go: !devices::goes_on_without_quorum(cib),
@@ -44,8 +45,9 @@ pub(crate) fn pledge(cib: &Cib, watchdog_ms: u64, disks: Disks) -> Pledge {
     }
 }
 
-/// Whether the cluster has taken this life of a node in, as the node itself has read: only then is what it has read of itself
-/// about this life. What an earlier one ran may have been fenced since, and run elsewhere.
+/// Whether the local CIB shows that this incarnation has joined. Only then does the node's history
+/// describe this incarnation: an earlier one may have been fenced since and its resources recovered
+/// elsewhere.
 pub(crate) fn belongs(cib: &Cib, me: NodeId, life: Option<u64>) -> bool {
     let Some(life) = life.map(|life| life.to_string()) else {
         return false;
@@ -56,7 +58,8 @@ pub(crate) fn belongs(cib: &Cib, me: NodeId, life: Option<u64>) -> bool {
     })
 }
 
-/// The document of a node that is alone. It goes on only if its leader expects that.
+/// Returns the overlay for a node without quorum. Its resources keep running only if the leader
+/// expects that.
 pub(crate) fn alone(cib: &Cib, me: NodeId, may_keep: bool) -> Cib {
     let alone = coordinator::alone(cib, me);
     if devices::goes_on_without_quorum(cib) && !may_keep {
@@ -66,8 +69,9 @@ pub(crate) fn alone(cib: &Cib, me: NodeId, may_keep: bool) -> Cib {
     }
 }
 
-/// What a coordinator with a new authority is told of all nodes. This node is one of them: the coordinator has
-/// forgotten what it heard without authority, and plans nothing before it knows of everybody.
+/// Returns the states of all nodes for a coordinator with a new authority. This node is included:
+/// the coordinator has discarded its earlier peer states and plans nothing until it knows every
+/// node.
 pub(crate) fn everybody(me: NodeId, view: &View) -> Vec<(NodeId, PeerState)> {
     let own = PeerState::Alive {
         incarnation: view.incarnation,
@@ -76,7 +80,7 @@ pub(crate) fn everybody(me: NodeId, view: &View) -> Vec<(NodeId, PeerState)> {
     std::iter::once((me, own)).chain(others).collect()
 }
 
-/// What the coordinator asks of the fencer.
+/// Builds the coordinator's request to the fencer.
 pub(crate) fn fence_request(
     key: &TransitionKey,
     term: Term,
@@ -102,7 +106,8 @@ pub(crate) fn fence_request(
     }
 }
 
-/// How fencing that the coordinator asked for ended; none when somebody else asked.
+/// Converts the result of fencing that the coordinator requested. Returns `None` for other clients'
+/// requests.
 pub(crate) fn fenced(
     request: &fencer::Request,
     outcome: fencer::Outcome,
@@ -117,7 +122,8 @@ pub(crate) fn fenced(
     Some(coordinator::Event::Fenced { key, result })
 }
 
-/// What a deed is in the executor's words; none for what no executor does.
+/// Converts a node-level request to an executor command, or returns `None` if the executor does not
+/// handle it.
 pub(crate) fn deed_command(
     term: Term,
     key: TransitionKey,
@@ -133,7 +139,7 @@ pub(crate) fn deed_command(
     }
 }
 
-/// What an action of a graph is in the executor's words.
+/// Converts a graph action to an executor command.
 pub(crate) fn executor_command(order: &coordinator::Order) -> Option<executor::Command> {
     let action = &order.action;
     if action.task == Verb::Cancel {
@@ -143,7 +149,7 @@ pub(crate) fn executor_command(order: &coordinator::Order) -> Option<executor::C
             key: order.key.clone(),
         });
     }
-    // A coordinator that takes over must know what may have begun. Monitors change nothing.
+    // A new coordinator must know which operations may have started. Monitors change nothing.
     let pending = match action.task {
         Task::Resource(Verb::Monitor | Verb::Notify) => Pending::None,
         _ => Pending::Report,
@@ -157,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_node_has_read_of_an_earlier_life_is_not_its_own() {
+    fn history_of_earlier_incarnation_is_not_trusted() {
         let text = r#"<cib><configuration/><status>
             <node_state id="2" uname="h2" incarnation="7" fenced-incarnation="6"/></status></cib>"#;
         let cib = Cib::parse(text, &crate::xml::Limits::default()).expect("a CIB");
@@ -171,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_coordinator_with_a_new_authority_is_told_of_its_own_node() {
+    fn new_authority_gets_state_of_local_node() {
         let view = View {
             incarnation: 7,
             peers: vec![(NodeId(2), PeerState::Expired, 900)],

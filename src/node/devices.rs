@@ -1,4 +1,4 @@
-//! From the configuration to the fencer's words, and from the executor's calls of fence devices.
+//! Translates the configuration and the executor's device calls into fencer events.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::policy;
 use crate::terms::{Disks, ExecStatus, NodeName, OcfExit, Verb, span, text};
 use crate::xml::Element;
 
-/// Devices, levels and node attributes as this node's fencer should know them. // rules/cluster §16.1
+/// Returns the devices, levels and node attributes for this node's fencer. // rules/cluster §16.1
 pub(crate) fn configured(
     cib: &Cib,
     me: &NodeName,
@@ -18,7 +18,7 @@ pub(crate) fn configured(
     lease_ms: impl Fn(&NodeName) -> u64,
 ) -> fencer::Event {
     let devices = usable(cib, me, input);
-    // The built-in device is no agent: it is what nodes do by themselves. // rules/cluster §16.9
+    // The built-in watchdog device has no agent: nodes reset themselves. // rules/cluster §16.9
     let (built_in, devices): (Vec<Device>, Vec<Device>) =
         devices.partition(|device: &Device| device.agent == fencer::WATCHDOG_AGENT);
     let mut watchdogs = watchdogs(cib, lease_ms);
@@ -63,7 +63,7 @@ fn usable(cib: &Cib, node: &NodeName, input: &policy::Input) -> impl Iterator<It
     })
 }
 
-/// Whether one of the other nodes may use a fence device that says, or may say, that it reaches this node.
+/// Whether another node can use a fence device that lists this node or has no fixed target list.
 pub(crate) fn prove_loss_of<'a>(
     cib: &Cib,
     me: &NodeName,
@@ -78,9 +78,11 @@ pub(crate) fn prove_loss_of<'a>(
     others.any(|other| usable(cib, other, input).any(reaches))
 }
 
-/// How long after a node fell silent its watchdog has certainly reset it: what is left of its lease, and then the timeout
-/// that the cluster waits, but never less than the node's own. Nodes without a watchdog are not in it, nor those that keep
-/// what they run without a lease (their watchdog is fed all the same), nor is anybody while `stonith-watchdog-timeout` is off. // rules/cluster §16.9; rules/safety §2
+/// Returns, per node, the time after it becomes unresponsive by which its watchdog has certainly
+/// reset it: the rest of its lease plus the configured timeout, which is never less than the node's
+/// own. Excludes nodes without a watchdog, and nodes that keep their resources without a lease,
+/// since these keep feeding their watchdog. Empty while `stonith-watchdog-timeout` is disabled.
+/// // rules/cluster §16.9; rules/safety §2
 pub(crate) fn watchdogs(cib: &Cib, lease_ms: impl Fn(&NodeName) -> u64) -> BTreeMap<NodeName, u64> {
     let names = ["fencing-watchdog-timeout", "stonith-watchdog-timeout"];
     let text = option(cib, &names).unwrap_or_default();
@@ -107,7 +109,8 @@ pub(crate) fn watchdogs(cib: &Cib, lease_ms: impl Fn(&NodeName) -> u64) -> BTree
         .collect()
 }
 
-/// In which life each node is, and on which shared disks it obeys its slot in that. For one that is lost its last word counts.
+/// Returns each node's incarnation and the shared disks on which it watches its SBD slot. For a
+/// lost node, its last report applies.
 pub(crate) fn slots(cib: &Cib) -> BTreeMap<NodeName, (u64, Disks)> {
     let states = cib.status().into_iter();
     states
@@ -150,7 +153,8 @@ fn level(element: &Element) -> Option<Level> {
     })
 }
 
-/// Name and value of all pairs in an element's sets of one kind; the first one of a name counts.
+/// Returns the name-value pairs in an element's sets of one kind. The first occurrence of a name
+/// wins.
 fn pairs(element: &Element, tag: &str) -> BTreeMap<String, String> {
     let mut all = BTreeMap::new();
     for pair in element
@@ -165,7 +169,7 @@ fn pairs(element: &Element, tag: &str) -> BTreeMap<String, String> {
     all
 }
 
-/// Whether nodes are fenced here. // rules/cluster §16
+/// Whether fencing is enabled. // rules/cluster §16
 pub(crate) fn fencing_enabled(cib: &Cib) -> bool {
     let value = option(cib, &["fencing-enabled", "stonith-enabled"]);
     value.as_deref().and_then(text::boolean).unwrap_or(true)
@@ -180,7 +184,7 @@ pub(crate) fn option(cib: &Cib, names: &[&str]) -> Option<String> {
         .map(str::to_owned)
 }
 
-/// What runs here is not stopped when quorum is lost.
+/// Whether resources keep running when quorum is lost.
 pub(crate) fn goes_on_without_quorum(cib: &Cib) -> bool {
     let policy = option(cib, &["no-quorum-policy"]);
     let maintenance = option(cib, &["maintenance-mode"]);
@@ -188,7 +192,7 @@ pub(crate) fn goes_on_without_quorum(cib: &Cib) -> bool {
     matches!(policy.as_str(), "ignore" | "freeze") || text::is_true(maintenance.as_deref())
 }
 
-/// Start, stop or monitor of a fence device, asked of the fencer.
+/// Converts a start, stop or monitor of a fence device into a fencer event.
 pub(crate) fn call(run: RunId, task: &DeviceTask) -> fencer::Event {
     let verb = match task.task {
         Verb::Start => DeviceVerb::Start,
@@ -211,7 +215,7 @@ pub(crate) fn call(run: RunId, task: &DeviceTask) -> fencer::Event {
     fencer::Event::Command(Box::new(fencer::Command::Device(call)))
 }
 
-/// Its end, for the executor. // rules/cluster §14.2
+/// Converts the result of a device call into an executor event. // rules/cluster §14.2
 pub(crate) fn ended(call: u64, result: Result<i32, Failure>) -> executor::Event {
     let outcome = match result {
         Ok(rc) => executor::Outcome::done(rc),
@@ -281,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_proves_the_loss_of_the_nodes_that_it_names_to_another_one() {
+    fn device_proves_loss_only_of_its_targets() {
         let device = |named: &str| {
             let params = match named {
                 "" => String::new(),
@@ -308,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watchdog_is_waited_for_as_long_as_the_node_needs() {
+    fn watchdog_wait_covers_lease_and_node_timeout() {
         let waits = |option: &str, device: &str| {
             let text = format!(
                 "<cib><configuration><crm_config><cluster_property_set id=\"o\"><nvpair id=\"w\" \

@@ -1,4 +1,5 @@
-//! Whose effect is whose command, on which node, and by whose right.
+//! The node state machine: routes each component's effects to the right component and node, under
+//! the current authority.
 //!
 //! ```text
 //!   presence ──lease──► authority ──► coordinator ──orders──► executor (here, or a peer's)
@@ -6,7 +7,7 @@
 //!   leadership            raft ◄──writes──┘  └──── changes ◄── reports (written through raft)
 //! ```
 //!
-//! A node that is alone has its own document, the overlay: writes go there, and changes come from there.
+//! A node without quorum uses a local CIB, the overlay, for both writes and change notifications.
 
 mod dispatch;
 mod lease;
@@ -32,45 +33,47 @@ use crate::terms::{Disks, NodeId, NodeName, Pledge, Term};
 pub(crate) use takeover::loss_timeout_ms;
 use takeover::{Fencing, Takeover};
 
-/// What a node knows of itself and has told its machines.
+/// A node's own state, and what it has sent to its components.
 #[derive(Debug)]
 pub struct Machine {
     settings: Settings,
     members: Vec<Member>,
     knowledge: Knowledge,
     authority: Authority,
-    /// The CIB as this node sees it: the replicated one, or its own while it is alone.
+    /// The CIB as this node sees it: the replicated one, or the overlay while it acts without
+    /// quorum.
     cib: Cib,
-    /// It is its own.
+    /// Whether `cib` is the overlay.
     alone: bool,
-    /// Replicated changes up to here are part of `cib`.
+    /// The log index up to which `cib` includes replicated changes.
     index: u64,
-    /// How many changes of its authority the coordinator has not taken in yet: what it decides meanwhile counts for nothing.
+    /// Number of authority changes that the coordinator has not acknowledged. Its commands are
+    /// discarded until this is 0.
     unheard: u32,
-    /// Whose majorities count, as presence was told.
+    /// The voter sets last sent to the lease module.
     voters: Vec<BTreeSet<NodeId>>,
     lost_at: Option<Mono>,
     killed: bool,
     lease_until: Mono,
-    /// The newest term that executor and fencer know.
+    /// The newest term sent to the executor and fencer.
     term_told: Term,
-    /// What presence was told that this node does without a lease.
+    /// The lease-expiry policy last sent to the lease module.
     pledged: Option<Pledge>,
-    /// No lease in the cluster lasts longer.
+    /// Maximum lease length in the cluster.
     longest_lease_ms: u64,
-    /// A fence device can prove the loss of this node.
+    /// Whether a fence device can prove the loss of this node.
     has_device: bool,
-    /// What presence was told of that.
+    /// Whether the lease module was told that a fence device protects this node.
     is_fenced: bool,
-    /// The loss of the peer of two that the coordinator was told of.
+    /// Two-node mode: the peer loss last reported to the coordinator.
     loss_told: Option<u64>,
-    /// Within which time each node is reset by its watchdog, as the fencer was told.
+    /// Each node's watchdog reset time, as last sent to the fencer.
     watchdogs: BTreeMap<NodeName, u64>,
-    /// On which shared disks each node obeys its slot, and in which life, as the fencer was told.
+    /// Each node's incarnation and SBD disks, as last sent to the fencer.
     slots: BTreeMap<NodeName, (u64, Disks)>,
-    /// Within which time this node's watchdog resets it, as its guard says.
+    /// This node's watchdog timeout, as reported by its guard.
     watchdog_ms: u64,
-    /// The shared disks on which its guard obeys.
+    /// The shared disks on which the guard watches its SBD slot.
     disks: Disks,
     /// None below cluster level 3.
     takeover: Option<Takeover>,
@@ -79,7 +82,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// A daemon that starts, with what is applied on its disk.
+    /// Creates the state of a starting daemon from the CIB applied on its disk.
     pub fn new(settings: Settings, now: Mono, cib: Cib, index: u64) -> Self {
         let timing = settings.timing;
         Self {
@@ -121,7 +124,7 @@ impl Machine {
         }
     }
 
-    /// By whose right its coordinator acts.
+    /// Returns the coordinator's authority.
     pub fn authority(&self) -> Authority {
         self.authority
     }
@@ -131,32 +134,33 @@ impl Machine {
         &self.cib
     }
 
-    /// Whether that is a document of its own.
+    /// Whether this node uses its overlay instead of the replicated CIB.
     pub fn is_alone(&self) -> bool {
         self.alone
     }
 
-    /// Whether it holds a lease; none before the first one.
+    /// Whether the lease is held; `None` before the first lease.
     pub fn held(&self) -> Option<bool> {
         self.knowledge.held
     }
 
-    /// Until when, as the guard knows it.
+    /// Returns the lease expiry known to the guard.
     pub fn lease_until(&self) -> Mono {
         self.lease_until
     }
 
-    /// The newest term that executor and fencer know.
+    /// Returns the newest term sent to the executor and fencer.
     pub fn term_told(&self) -> Term {
         self.term_told
     }
 
-    /// Whose majorities count, as presence was told.
+    /// Returns the voter sets last sent to the lease module.
     pub fn voters(&self) -> &[BTreeSet<NodeId>] {
         &self.voters
     }
 
-    /// Takes in one event. What the others are to do is in `effects`, in the order in which it is to be done.
+    /// Handles one event and appends the resulting effects to `effects`, in the order in which they
+    /// must be performed.
     pub fn step(&mut self, now: &Now, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Began => self.began(now, effects),
@@ -180,7 +184,8 @@ impl Machine {
                 if now.index >= self.index {
                     self.replicated(now, now.index, now.cib.clone(), effects);
                 }
-                // A result may have been written and overwritten: what waits for it would wait in vain.
+                // A result may have been written and overwritten, so an action could wait for it
+                // forever.
                 if !self.alone {
                     effects.push(Effect::Coordinator(coordinator::Event::Missed));
                 }
@@ -276,7 +281,7 @@ impl Machine {
         }
     }
 
-    /// The replicated CIB changed. A node that is alone reads it when it is back.
+    /// Handles a change of the replicated CIB. A node without quorum reads it once it has rejoined.
     fn replicated(&mut self, now: &Now, index: u64, cib: Cib, effects: &mut Vec<Effect>) {
         self.index = index;
         if !self.alone {
@@ -313,8 +318,8 @@ impl Machine {
         effects.push(Effect::Shown(self.cib.clone()));
     }
 
-    /// How long a node may still hold a lease when it is to be fenced, with a margin. Presence knows it at any one moment, and
-    /// the longest lease that there is counts for all others.
+    /// Returns how long a fencing target may still hold a lease, with a margin. With `now`, the
+    /// lease module's current value is used; otherwise the maximum lease length.
     fn leases<'a>(&'a self, now: Option<&'a Now>) -> impl Fn(&NodeName) -> u64 + 'a {
         let drift_ms = self.settings.timing.drift_ms;
         move |name| {
@@ -331,7 +336,7 @@ impl Machine {
         }
     }
 
-    /// Whether a fence device could prove that this node is lost.
+    /// Determines whether a fence device could prove the loss of this node.
     fn look_for_devices(&mut self, now: &Now) {
         let me = &self.settings.name;
         let others = self.members.iter().map(|m| &m.name).filter(|n| *n != me);
@@ -343,7 +348,7 @@ impl Machine {
         self.configure_fencer_for(now, None, effects);
     }
 
-    /// With what is known of all leases now: for whoever is fenced at once.
+    /// Configures the fencer with the current lease expiries, for fencing that starts immediately.
     pub(super) fn configure_fencer_now(&self, now: &Now, effects: &mut Vec<Effect>) {
         self.configure_fencer_for(now, Some(now), effects);
     }
@@ -351,7 +356,8 @@ impl Machine {
     fn configure_fencer_for(&self, now: &Now, leases: Option<&Now>, effects: &mut Vec<Effect>) {
         let name = &self.settings.name;
         let mut event = devices::configured(&self.cib, name, &now.input(), self.leases(leases));
-        // In two-node mode each node goes on until it is fenced, so its watchdog does not reset it.
+        // In two-node mode each node keeps running until it is fenced, so its watchdog does not
+        // reset it.
         if let (fencer::Event::Configured { watchdogs, .. }, Some(_)) =
             (&mut event, self.two_node(now))
         {
@@ -360,7 +366,8 @@ impl Machine {
         effects.push(Effect::Fencer(event));
     }
 
-    /// Fencers that answer: those of nodes that renew their lease. Only a leader knows who does; the others ask all.
+    /// Tells the fencer which peers are reachable: those that renew their lease. Only the leader
+    /// knows that, so other nodes list all members.
     fn tell_fencer_peers(&self, now: &Now, effects: &mut Vec<Effect>) {
         let alive = |id: NodeId| {
             let is = |(peer, state, _): &(NodeId, PeerState, u64)| {
@@ -375,14 +382,15 @@ impl Machine {
         effects.push(Effect::Fencer(fencer::Event::Peers(names)));
     }
 
-    /// Authority changes hands only here.
+    /// Recomputes the authority. This is the only place where it changes.
     fn review_authority(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         self.knowledge.undecided = self.goes_on(now);
         let authority = self.knowledge.authority(now.mono);
         if authority == self.authority {
             return;
         }
-        // Peers are told anew under each authority, so the coordinator must hear of it first.
+        // Peer states are resent under each authority, so the coordinator must get the authority
+        // first.
         let was = std::mem::replace(&mut self.authority, authority);
         let alone = matches!(authority, Authority::Alone(_));
         if alone && !matches!(was, Authority::Alone(_)) {
@@ -440,10 +448,11 @@ impl Machine {
         }
     }
 
-    /// What runs here stops. A node that is alone already has a document of its own, by which it may go on with it.
+    /// Stops the local resources for a shutdown without the cluster. An existing overlay is changed
+    /// too, since it might let them keep running.
     fn leave_alone(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         self.knowledge.leaving_alone = true;
-        // Should the cluster be back, it must not start anything here.
+        // If the cluster becomes reachable again, it must not start anything here.
         effects.push(Effect::TakeOrders(false));
         if self.alone {
             let stopping = coordinator::stopping(&self.cib);
@@ -451,7 +460,7 @@ impl Machine {
         }
     }
 
-    /// Changes the document of a node that is alone.
+    /// Applies a write to the overlay.
     fn write_overlay(
         &mut self,
         now: &Now,
@@ -470,7 +479,7 @@ impl Machine {
     }
 }
 
-/// How a fencing ended that was asked for here: for raft, or for the coordinator.
+/// Routes the result of locally requested fencing to Raft or to the coordinator.
 fn fenced(request: &fencer::Request, outcome: fencer::Outcome, effects: &mut Vec<Effect>) {
     if let Some((number, result, human)) = super::two_node::ended(request, &outcome) {
         effects.push(Effect::PeerFenced(number, result, human));
@@ -479,7 +488,7 @@ fn fenced(request: &fencer::Request, outcome: fencer::Outcome, effects: &mut Vec
     }
 }
 
-/// What the coordinator did not ask for it hears, too.
+/// Notifies the coordinator of successful fencing that it did not request.
 fn fencing_ended(record: fencer::Record, effects: &mut Vec<Effect>) {
     if record.state == fencer::State::Done
         && record.action.kills()

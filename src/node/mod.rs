@@ -1,8 +1,14 @@
-//! The brain of one node: what one machine wants is turned into commands for the others, here and on other nodes, and it is
-//! decided by whose right this node acts. The daemon runs it, and so does the simulation.
-//! Enters: effects of presence, coordinator, executor and fencer; changes of the CIB; who leads; the time.
-//! Leaves: events for these machines, limits for the guard, writes, orders for other nodes.
-//! May touch: nothing; `daemon::route` carries out what it wants.
+//! The node state machine. It turns each component's effects into commands for the others, locally
+//! and on other nodes, and determines the authority under which this node acts. Both the daemon and
+//! the simulation run it.
+//!
+//! Inputs: effects of the lease module, coordinator, executor and fencer; CIB changes; the Raft
+//! leadership; the time.
+//!
+//! Outputs: events for these components, deadlines for the guard, CIB writes, commands for other
+//! nodes.
+//!
+//! Side effects: none; `daemon::route` performs the effects.
 
 mod types;
 

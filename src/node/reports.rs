@@ -1,5 +1,5 @@
-//! What this node's executor reports, as writes to the status section: which reports travel together, and what is for the
-//! coordinator alone. Whoever waits for a result sees it as a change of the CIB, or never.
+//! Turns executor reports into writes to the status section: batches them, and separates those
+//! meant only for the coordinator. The coordinator sees a result only as a CIB change.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::cib::{self, Cib, Command};
 use crate::executor::{Event, Execution, Report};
 use crate::terms::{NodeId, NodeName, TransitionKey};
 
-/// Reports that one write holds.
+/// The reports in one write.
 #[derive(Debug, Clone)]
 pub(crate) struct Batch {
     place: Place,
@@ -22,7 +22,8 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// The next reports that may be written at once, taken from the front; none when there are none.
+    /// Takes the next reports that can be written together from the front of the queue. Returns
+    /// `None` if it is empty.
     pub(crate) fn next(
         waiting: &mut VecDeque<Report>,
         me: NodeId,
@@ -31,7 +32,7 @@ impl Batch {
         Self::next_at(waiting, &Place::new(me, name.clone()))
     }
 
-    /// The same for any node, a remote one perhaps.
+    /// Like `next`, for any node, including a remote one.
     pub(crate) fn next_at(waiting: &mut VecDeque<Report>, place: &Place) -> Option<Self> {
         let mut reports = Vec::new();
         let mut told = BTreeSet::new();
@@ -48,8 +49,9 @@ impl Batch {
         })
     }
 
-    /// The one write for all of them; none when nothing of it is for the CIB. It is refused when the node's entry is of another
-    /// life: what comes late must not speak for a node that was fenced, or was looked at anew. // rules/safety S10
+    /// Returns the write for this batch, or `None` if no report affects the CIB. The write is
+    /// rejected if the `node_state` has another incarnation: a late result must not apply to a node
+    /// that has since been fenced or reprobed. // rules/safety S10
     pub(crate) fn command(&self, cib: &Cib, life: Option<u64>) -> Option<Command> {
         let rules = Counting::of(cib);
         let place = &self.place;
@@ -57,7 +59,8 @@ impl Batch {
             Some(match report {
                 Report::Pending(execution) => record::pending(place, &recorded(execution)),
                 Report::Result(execution) => record::result(place, &recorded(execution), rules),
-                // What a stop or a promotion ended by itself keeps its entry: nobody asked for its end.
+                // A recurring operation cancelled implicitly by a stop or promotion keeps its
+                // entry: no action requested the cancellation.
                 Report::Cancelled { by: None, .. } => return None,
                 Report::Cancelled {
                     op, call_id, key, ..
@@ -91,7 +94,7 @@ impl Batch {
         Some(Command::transaction(commands))
     }
 
-    /// What the executor is told about its pending entries.
+    /// Returns the executor events that acknowledge the batch's pending entries.
     pub(crate) fn confirmations(&self, written: bool) -> impl Iterator<Item = Event> {
         self.reports.iter().filter_map(move |report| match report {
             Report::Pending(execution) if written => Some(Event::PendingWritten(execution.ticket)),
@@ -100,7 +103,7 @@ impl Batch {
         })
     }
 
-    /// Actions whose results nobody will read, if the write was refused.
+    /// Returns the actions whose results are lost if the write is rejected.
     pub(crate) fn unread(&self) -> impl Iterator<Item = (&TransitionKey, String)> {
         self.reports.iter().filter_map(|report| match report {
             Report::Result(e) => Some((&e.key, format!("{}: its result was not accepted", e.op))),
@@ -109,11 +112,11 @@ impl Batch {
     }
 }
 
-/// How often the node had begun to act alone when something was reported, and the incarnation it was in.
+/// The number of times the node had lost quorum when a report was made, and its incarnation then.
 pub(crate) type Life = (u64, Option<u64>);
 
-/// Reports that are not written yet, in their order: those of one life of the node. What an earlier one reported is of no use
-/// any more, since a new life is looked at anew.
+/// Queue of unwritten reports from one incarnation. Reports of an earlier incarnation are
+/// discarded, since a new one is probed again.
 #[derive(Debug)]
 pub(crate) struct Waiting {
     place: Place,
@@ -133,7 +136,7 @@ impl Waiting {
         }
     }
 
-    /// Whose reports wait, or did last.
+    /// Returns the incarnation of the current or most recent reports.
     pub(crate) fn life(&self) -> Life {
         self.life
     }
@@ -142,7 +145,8 @@ impl Waiting {
         self.reports.is_empty()
     }
 
-    /// Takes more, and gives up what waits of another life: the executor is told that.
+    /// Queues reports and discards those of another incarnation. Returns the resulting executor
+    /// events.
     pub(crate) fn take(&mut self, life: Life, reports: Vec<Report>) -> Vec<Event> {
         let lost = match life == self.life {
             true => Vec::new(),
@@ -153,7 +157,7 @@ impl Waiting {
         lost
     }
 
-    /// Nothing that waits will be written.
+    /// Discards all queued reports.
     pub(crate) fn give_up(&mut self) -> Vec<Event> {
         let mut lost = Vec::new();
         while let Some(batch) = Batch::next_at(&mut self.reports, &self.place) {
@@ -162,7 +166,7 @@ impl Waiting {
         lost
     }
 
-    /// What is written next, and how; none when nothing waits that is for the CIB.
+    /// Returns the next batch and its write, or `None` if no queued report affects the CIB.
     pub(crate) fn next(&mut self, cib: &Cib) -> Option<(Batch, Command)> {
         loop {
             let mut batch = Batch::next_at(&mut self.reports, &self.place)?;
@@ -174,7 +178,7 @@ impl Waiting {
     }
 }
 
-/// Whether a report, written together with results of these resources, would leave one of them unseen.
+/// Whether a report would hide a result of one of these resources if they were written together.
 fn hides(report: &Report, told: &BTreeSet<crate::terms::RscId>) -> bool {
     match report {
         Report::Pending(e) | Report::Result(e) => told.contains(&e.op.rsc),
@@ -185,7 +189,7 @@ fn hides(report: &Report, told: &BTreeSet<crate::terms::RscId>) -> bool {
     }
 }
 
-/// Actions that are done by being reported, whatever the CIB said of them.
+/// Returns the actions that are complete once reported, regardless of the CIB.
 pub(crate) fn done(reports: &[Report]) -> impl Iterator<Item = &TransitionKey> {
     reports.iter().filter_map(|report| match report {
         Report::Cancelled {
@@ -197,7 +201,7 @@ pub(crate) fn done(reports: &[Report]) -> impl Iterator<Item = &TransitionKey> {
     })
 }
 
-/// Actions that will not be carried out, and why.
+/// Returns the actions that will not be executed, with the reasons.
 pub(crate) fn not_done(reports: &[Report]) -> impl Iterator<Item = (&TransitionKey, &str)> {
     reports.iter().filter_map(|report| match report {
         Report::NotDone { key, why } => Some((key, why.as_str())),
@@ -205,7 +209,7 @@ pub(crate) fn not_done(reports: &[Report]) -> impl Iterator<Item = (&TransitionK
     })
 }
 
-/// The executor's words in the CIB's.
+/// Converts an executor result to a CIB history record.
 fn recorded(e: &Execution) -> record::Execution {
     record::Execution {
         agent: e.agent.clone(),
@@ -233,7 +237,7 @@ fn recorded(e: &Execution) -> record::Execution {
     }
 }
 
-/// A transaction holds no transactions.
+/// Flattens transactions, which cannot be nested.
 pub(crate) fn flatten(commands: Vec<Command>) -> Vec<Command> {
     commands
         .into_iter()

@@ -1,7 +1,7 @@
 //! The stop plan that a node's guard enforces, and its counterpart in the ownership record. Pure.
 //!
 //! The majority relies on the recorded undertakings, so the guard's plan is at least as strict as
-//! every undertaking that is recorded or on its way there. A stricter one takes effect before it is
+//! every undertaking that is recorded or being written. A stricter one takes effect before it is
 //! written, a weaker one after.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,7 +63,7 @@ impl Planner {
         }
         let mut plan = StopPlan::new();
         for (id, rule) in &self.rules.rules {
-            // Without an entry, a claim with the initial undertaking may be on its way.
+            // Without an entry, a claim with the initial undertaking may be in flight.
             let relied_on = recorded
                 .remove(id)
                 .or_else(|| self.rules.initial(id.as_str()));

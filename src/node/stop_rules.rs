@@ -48,13 +48,14 @@ pub(crate) type LocalResources = BTreeMap<RscId, bool>;
 /// What besides the configuration decides the rules of a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Protection {
-    /// A fence device proves the node's loss. Nobody waits for a budget then, so nothing is killed early.
+    /// Whether a fence device proves the node's loss. Recovery then waits for no stop budget, so
+    /// nothing is killed early.
     pub(crate) has_device: bool,
     /// Length of the short lease, where it is in use.
     pub(crate) short_lease_ms: Option<u64>,
 }
 
-/// How a resource can be made to end.
+/// How a resource can be forced to stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Containment {
     /// A virtual IP address: removing it takes milliseconds.
@@ -75,9 +76,9 @@ pub(super) struct Rule {
     grace_ms: u64,
     pub(super) demote_ms: u64,
     pub(super) stop_ms: u64,
-    /// The timeouts of the notifications around both.
+    /// The total timeout of the notifications around demote and stop.
     notify_ms: u64,
-    /// It is an address, and tied to nothing that must wait for the run lease.
+    /// Whether it is an address with no tie to a resource that must wait for the run lease.
     is_independent: bool,
     /// Resources that stop before it.
     pub(super) after: BTreeSet<RscId>,
@@ -199,7 +200,8 @@ fn name(rsc: &Rsc) -> RscId {
     rsc.id.base().into()
 }
 
-/// `freeze` and `ignore` are not decided here: they hold for the whole node, by its pledge.
+/// Builds one resource's rule. `freeze` and `ignore` are not handled here: they apply to the whole
+/// node, through its lease-expiry policy.
 fn rule(facts: &Facts, index: RscIdx, in_maintenance: bool, protection: Protection) -> Rule {
     let rsc = &facts.rscs[index];
     let timeout = |verb: Verb| {

@@ -1,5 +1,6 @@
-//! Two nodes without a witness: raft wants the peer dead and the fencer sees to it; while that is undecided, what runs here
-//! goes on; and the coordinator hears how the loss was proven.
+//! Two-node mode without a witness. Raft requests fencing of the peer and the fencer performs it.
+//! Local resources keep running until that is decided, and the coordinator is then told how the
+//! loss was proven.
 
 use crate::cib::Cib;
 use crate::coordinator;
@@ -12,15 +13,17 @@ use crate::xml::Element;
 
 use super::devices;
 
-/// The name of raft as a client of the fencer.
+/// The client name that Raft uses with the fencer.
 const CLIENT: &str = "two-node";
-/// Of two nodes that hear each other no more, the one that led shoots first, unless the configuration decides it: this is
-/// how long the other one waits, in milliseconds. It must exceed what a real device takes to log in and cut the power.
+/// Fencing delay in milliseconds that lets the former leader win a fence race, unless the
+/// configuration sets its own delays. It must exceed the time that a real device takes to log in
+/// and cut the power.
 const HEAD_START_MS: u64 = 10_000;
-/// Where the configuration names no time for a fence device, in milliseconds.
+/// Default fencing timeout, in milliseconds.
 const USUAL_MS: u64 = 60_000;
 
-/// What the fencer is asked: what the policy would want if the peer were lost, its delay included.
+/// Builds the fencing request that the policy engine would schedule if the peer were lost,
+/// including its delay.
 pub(crate) fn request(
     cib: &Cib,
     input: &policy::Input,
@@ -60,7 +63,7 @@ pub(crate) fn request(
     }
 }
 
-/// Whether the configuration says who is later. // rules/cluster §16.4
+/// Whether the configuration sets delays that decide a fence race. // rules/cluster §16.4
 fn race_is_decided(cib: &Cib) -> bool {
     let by_priority = devices::option(cib, &["priority-fencing-delay"]);
     let named = |pair: &Element| {
@@ -77,8 +80,8 @@ fn race_is_decided(cib: &Cib) -> bool {
             .any(|e| e.is("nvpair") && named(e))
 }
 
-/// How a fencing that raft asked for has ended: which, who did it or why that is not known, and whether a person says so.
-/// None for what somebody else asked for.
+/// Returns the result of fencing that Raft requested: the request number, the delegate or error,
+/// and whether it was confirmed manually. Returns `None` for other clients' requests.
 pub(crate) fn ended(
     request: &fencer::Request,
     outcome: &fencer::Outcome,
@@ -93,8 +96,9 @@ pub(crate) fn ended(
     Some((number, result, by == Some(fencer::A_HUMAN)))
 }
 
-/// Whether a node goes on with what it runs although nobody grants it a lease: as long as it is not known which of the two
-/// is dead, and as the only voter. The peer takes over nothing before it has fenced this node.
+/// Whether a node keeps its resources running without a lease: while it is unknown which of the two
+/// nodes is down, and as the only voter. The peer takes over nothing before it has fenced this
+/// node.
 pub(crate) fn goes_on(phase: Phase) -> bool {
     matches!(
         phase,
@@ -137,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn who_led_shoots_first_unless_the_configuration_decides() {
+    fn former_leader_fences_first_unless_delays_are_configured() {
         let plain = cib("", "");
         assert_eq!(asked(&plain, false).delay, fencer::Delay::None);
         let later = asked(&plain, true);
@@ -149,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_policy_says_how_the_peer_is_fenced() {
+    fn peer_fencing_uses_configured_action_and_timeout() {
         let off = "<nvpair id=\"a\" name=\"stonith-action\" value=\"off\"/>\
                    <nvpair id=\"t\" name=\"stonith-timeout\" value=\"33s\"/>";
         let request = asked(&cib(off, ""), false);

@@ -1,4 +1,4 @@
-//! The words of a node's brain.
+//! Types of the node state machine.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,53 +18,54 @@ use crate::presence;
 use crate::raft::{Leadership, Loss, TwoNodePhase, Want};
 use crate::terms::{Disks, NodeId, NodeName, Term, TransitionKey};
 
-/// What does not change while a daemon runs.
+/// Settings that are fixed while the daemon runs.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// This node.
     pub me: NodeId,
-    /// Its name.
+    /// This node's name.
     pub name: NodeName,
-    /// It is more than a witness.
+    /// Whether this node runs resources, unlike a witness.
     pub runs_resources: bool,
-    /// How long leases last, and everything that hangs on them.
+    /// Lease lengths and the timeouts derived from them.
     pub timing: presence::Timing,
 }
 
-/// The others as they are when a step begins. Their effects may be older: each comes through a queue of its own.
+/// A snapshot of the other components at the start of a step. Their effects may be older, because
+/// each arrives through its own queue.
 #[derive(Debug, Clone)]
 pub struct Now {
-    /// The time.
+    /// Monotonic time.
     pub mono: Mono,
-    /// Seconds since 1970.
+    /// Unix time in seconds.
     pub wall_s: i64,
     /// Seconds that local time is ahead of UTC.
     pub utc_offset_s: i32,
-    /// The replicated CIB as far as it is applied here.
+    /// The replicated CIB as applied on this node.
     pub cib: Cib,
-    /// The place of its newest change in the log.
+    /// The log index of its latest change.
     pub index: u64,
-    /// What presence knows.
+    /// The lease and failure detector state.
     pub presence: presence::View,
-    /// Where a node of two without a witness stands; none in other clusters.
+    /// The phase in two-node mode; `None` in other clusters.
     pub two_node: Option<TwoNodePhase>,
-    /// The peer without which a node of two went on.
+    /// Two-node mode: the peer loss after which this node continued alone.
     pub lost_peer: Option<Loss>,
 }
 
 /// A node of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Its id.
+    /// The node's id.
     pub id: NodeId,
-    /// Its name.
+    /// The node's name.
     pub name: NodeName,
-    /// It is more than a witness.
+    /// Whether the node runs resources, unlike a witness.
     pub runs_resources: bool,
 }
 
 impl Now {
-    /// What the policy is asked with.
+    /// Returns the policy engine's input settings.
     pub(super) fn input(&self) -> policy::Input {
         policy::Input {
             causes: false,
@@ -74,34 +75,35 @@ impl Now {
     }
 }
 
-/// What happened.
+/// An input to the node state machine.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// The daemon has started, and knows who belongs to the cluster and who leads.
+    /// The daemon has started and knows the members and the leader.
     Began,
-    /// Who belongs to the cluster, from now on.
+    /// The membership changed.
     Members(Vec<Member>),
-    /// Who leads, and whose majorities count: one set, or two while voters change, and then both.
+    /// The leadership and the voter sets: one, or two during joint consensus, when a majority of
+    /// each is required.
     Leadership(Leadership, Vec<BTreeSet<NodeId>>),
-    /// This node leads in this term, and everything that was written before is applied here.
+    /// This node leads in this term and has applied all earlier entries.
     CaughtUp(Term),
-    /// The newest term that is known here.
+    /// The newest term known on this node.
     TermSeen(Term),
-    /// The replicated CIB changed: the place of the change, and what came of it.
+    /// The replicated CIB changed: the log index and the new CIB.
     Changed(u64, Cib),
-    /// Changes of the replicated CIB went by unseen.
+    /// Changes of the replicated CIB were missed.
     Missed,
-    /// Presence judges.
+    /// An effect of the lease module.
     Presence(presence::Effect),
-    /// The coordinator wants something.
+    /// An effect of the coordinator.
     Coordinator(coordinator::Effect),
-    /// A write of the coordinator ended.
+    /// A coordinator write finished.
     Written(WriteId, Result<(), String>),
-    /// The executor reports what belongs together.
+    /// The reports of one executor step.
     Reports(Vec<executor::Report>),
-    /// A fencing that was asked for here has ended.
+    /// Fencing requested on this node has finished.
     Fenced(fencer::Request, fencer::Outcome),
-    /// Any fencing has ended, anywhere.
+    /// A fencing operation finished on any node.
     FencingEnded(fencer::Record),
     /// The fencing history has changed.
     FencingHistory(Arc<Vec<fencer::Record>>),
@@ -111,111 +113,119 @@ pub enum Event {
     OwnershipKept,
     /// The resources that may run on this node have changed.
     LocalResources(LocalResources),
-    /// Raft wants something.
+    /// A request from Raft.
     Want(Want),
     /// Two-node mode: the peer whose fencing is pending answers again.
     PeerReturned,
-    /// The attribute manager wants to write.
+    /// A write requested by the attribute manager.
     Attributes(attributes::WriteId, Command),
-    /// Within which time this node's watchdog resets it, 0 when nothing would; and the shared disks on which it obeys its slot.
+    /// This node's watchdog timeout (0 if it has none), and the shared disks on which it watches
+    /// its SBD slot.
     Watchdog(u64, Disks),
-    /// This node leaves although the cluster does not answer: it stops what it runs by itself.
+    /// This node is shutting down although the cluster does not respond, so it stops its resources
+    /// itself.
     LeaveAlone,
-    /// A little time has passed.
+    /// The periodic timer expired.
     Tick {
-        /// Something runs here, or may run.
+        /// Whether any resource is or may be running here.
         active: bool,
-        /// Executor or coordinator are at something.
+        /// Whether the executor or the coordinator is busy.
         busy: bool,
     },
 }
 
-/// What is to be done, in this order.
+/// An output for the driver. Effects must be performed in order.
 #[derive(Debug, Clone)]
 pub enum Effect {
-    /// For the coordinator of this node.
+    /// An event for the local coordinator.
     Coordinator(coordinator::Event),
-    /// For its executor.
+    /// An event for the local executor.
     Executor(executor::Event),
-    /// For its fencer.
+    /// An event for the local fencer.
     Fencer(fencer::Event),
-    /// For presence.
+    /// An event for the lease module.
     Presence(presence::Event),
-    /// For the attribute manager.
+    /// An event for the attribute manager.
     Attributes(attributes::Event),
-    /// For the guard.
+    /// A lease update for the guard.
     Guard(Lease),
     /// The plan for the guard, and the rules for the claims of resources that start from now on.
     StopPlan(Arc<StopPlan>, Arc<StopRules>),
     /// Two-node mode: how long the peer may be silent before it is fenced, in milliseconds.
     LossTimeout(u64),
-    /// Let another node lead, if one can.
+    /// Transfer leadership to another node, if possible.
     HandOver,
-    /// For what keeps the connections to remote nodes: a newer term was seen.
+    /// Notifies the remote node connections of a newer term.
     TermForRemotes(Term),
-    /// Whether orders of other nodes are taken from now on.
+    /// Sets whether commands from other nodes are accepted.
     TakeOrders(bool),
-    /// From here on an order to that node is for this life of it; for none, when it is not there.
+    /// Later commands to this node target this incarnation, or none if the node is down.
     Life(NodeId, Option<u64>),
-    /// An order for another member, or for a remote node to which that one has the connection. Said again until it is taken.
+    /// A command for another member, or for a remote node connected to it. Retried until accepted.
     Order {
         /// The member.
         to: NodeId,
-        /// The remote node, if it is for one.
+        /// The remote node, if the command is for one.
         remote: Option<NodeName>,
-        /// By whose right.
+        /// The coordinator's term.
         term: Term,
-        /// The order.
+        /// The command.
         command: executor::Command,
     },
-    /// An order for a remote node to which this node has the connection.
+    /// A command for a remote node connected to this node.
     OrderRemote(NodeName, executor::Command),
-    /// Let another member leave: nothing runs there any more.
+    /// Allow another member to shut down: all its resources have stopped.
     Dismiss(NodeId, Term),
-    /// This node may leave.
+    /// This node may shut down.
     MayLeave,
-    /// Tell whoever coordinates that an action will not be carried out: this node's coordinator if it is alone. Not at once,
-    /// for it will perhaps give the same order again, and must not do that in a flash.
+    /// Tell the coordinator (the local one, without quorum) that an action will not be executed.
+    /// Sent after a delay, because the coordinator may reissue the same command and must not do so
+    /// in a tight loop.
     NotDone {
         /// The action.
         key: TransitionKey,
-        /// Why not.
+        /// The reason.
         why: String,
-        /// This node is alone.
+        /// Whether this node acts without quorum.
         alone: bool,
     },
-    /// Write through raft, in this term only if there is one; ends as [`Event::Written`].
+    /// Write through Raft, only in this term if one is given. The result returns as
+    /// [`Event::Written`].
     Write(WriteId, Option<Term>, Command),
-    /// Write through raft for the attribute manager.
+    /// Write through Raft for the attribute manager.
     WriteAttributes(attributes::WriteId, Command),
-    /// Write these reports through raft, as those of this life of the node, until they are written.
+    /// Write these reports through Raft for this incarnation, retrying until they are committed.
     Record(Option<u64>, Vec<executor::Report>),
-    /// This node is alone: reports that wait for raft are of no use any more, and others connect to its remote nodes.
+    /// This node has lost quorum: drop the reports waiting for Raft, and leave its remote nodes to
+    /// other members.
     Abandon,
-    /// Find out when everything that was written before this term is applied here; ends as [`Event::CaughtUp`].
+    /// Wait until all entries from before this term are applied locally. The result returns as
+    /// [`Event::CaughtUp`].
     CatchUp(Term),
-    /// A fencing that raft wanted has ended: which, how, and whether that is a person's word.
+    /// Fencing that Raft requested has finished: the request number, the result, and whether it was
+    /// confirmed manually.
     PeerFenced(u64, Result<String, String>, bool),
-    /// The document of a node that is alone, for whoever asks this node; none when it has the replicated one.
+    /// The overlay that clients of this node see while it has no quorum; `None` when it uses the
+    /// replicated CIB.
     Overlay(Option<Cib>),
     /// The configuration changed.
     Configured(Cib),
     /// The CIB as this node sees it changed.
     Shown(Cib),
-    /// For the log.
+    /// A log message.
     Say(tracing::Level, String),
 }
 
-/// How long the node may go on, and what happens then.
+/// The lease as sent to the guard: its expiry, and what happens then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
-    /// End of the run lease, in milliseconds since boot; 0 while this life of the daemon has held none.
+    /// End of the run lease, in milliseconds since boot; 0 until this daemon has held one.
     pub until: u64,
-    /// When everything must be stopped.
+    /// The deadline by which all resources must be stopped.
     pub stop_by: u64,
-    /// What runs here goes on without quorum (`ignore`, `freeze`, maintenance): nothing is stopped.
+    /// Whether resources keep running without quorum (`ignore`, `freeze`, maintenance).
     pub keep: bool,
-    /// When a majority certainly heard this node last.
+    /// The last time at which a majority is known to have heard this node.
     #[serde(default)]
     pub heard: u64,
 }

@@ -1,5 +1,5 @@
-//! What coordinator and executor want done, turned into what is done where: orders for the executor here or for a peer's,
-//! writes and results for raft or for the overlay, requests for the fencer.
+//! Routes coordinator and executor effects: commands to the local or a peer's executor, writes and
+//! results to Raft or the overlay, and requests to the fencer.
 
 use super::{Effect, Machine, Now};
 use crate::cib::{self, Command};
@@ -26,7 +26,8 @@ impl Machine {
         }
         match effect {
             Wanted::Heard => self.unheard = self.unheard.saturating_sub(1),
-            // Not as soon as presence knows it: orders that were decided before are under way to here.
+            // Forwarded in order with the coordinator's effects, not directly from the failure
+            // detector: commands decided earlier may still be queued.
             Wanted::Life(node, life) => effects.push(Effect::Life(node, life)),
             Wanted::Order(node, order) => self.order(node, &order, effects),
             Wanted::Tell(node, key, deed) => self.tell(node, key, deed, effects),
@@ -45,7 +46,7 @@ impl Machine {
             } => {
                 let request =
                     convert::fence_request(&key, term, target, action, timeout_ms, delay_ms);
-                // Its watchdog may have to do it, and how long that takes hangs on its lease.
+                // Watchdog fencing may be needed, and its wait depends on the target's lease.
                 if self.watchdogs.contains_key(&request.target) {
                     self.configure_fencer_now(now, effects);
                 }
@@ -116,7 +117,7 @@ impl Machine {
         });
     }
 
-    /// An order for a remote node: given to the connection, which is here or at another member.
+    /// Sends a command for a remote node to its connection host, which may be this node.
     fn through(
         &self,
         host: NodeId,

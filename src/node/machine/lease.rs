@@ -1,4 +1,5 @@
-//! The lease: what runs under it, what is ended without it, and what guard and leader are told before.
+//! Lease handling: what may run under the lease, what is stopped without it, and what the guard and
+//! the leader must be told first.
 
 use super::{Effect, Machine, Now};
 use crate::coordinator;
@@ -27,7 +28,8 @@ impl Machine {
                 self.lost_at = None;
                 self.killed = false;
                 self.ownership_changed();
-                // Before anything is started under it: the guard would take an older lease for this one.
+                // Update the guard before anything starts under this lease, or it would enforce the
+                // previous one.
                 self.lease_until = self.lease_until.max(until);
                 self.feed_guard(now, effects);
                 let lease = executor::Event::Lease(self.lease_until);
@@ -65,7 +67,7 @@ impl Machine {
             presence::Effect::Majority(false) => {
                 effects.push(say(tracing::Level::WARN, "no majority follows any more"));
             }
-            // Whoever runs presence sends these.
+            // The lease driver handles these itself.
             presence::Effect::Ask(..)
             | presence::Effect::Answer(..)
             | presence::Effect::Question(..)
@@ -74,17 +76,18 @@ impl Machine {
         }
     }
 
-    /// Leases are passed on, and what may no longer run is ended.
+    /// Forwards lease renewals and kills resources that may no longer run.
     pub(super) fn tick(&mut self, now: &Now, active: bool, busy: bool, effects: &mut Vec<Effect>) {
         if now.presence.held {
-            // The moment, not what was left of it: this picture may be old, should presence have stalled.
+            // Use the absolute expiry, not the remaining time: the snapshot may be stale if the
+            // lease thread has stalled.
             self.lease_until = self.lease_until.max(now.presence.until);
             if !self.alone && !seeded(Bug::LeaseNotPassedOn) {
                 let lease = executor::Event::Lease(self.lease_until);
                 effects.push(Effect::Executor(lease));
             }
         }
-        // A little before the guard would do it, and kill this daemon with it.
+        // Shortly before the guard would kill the resources, and this daemon with them.
         let deadline_ms = self.settings.timing.stop_deadline_ms * 4 / 5;
         let due = self
             .lost_at
@@ -102,18 +105,20 @@ impl Machine {
             self.longest_lease_ms = now.presence.longest_lease_ms;
             self.configure_fencer(now, effects);
         }
-        // The mode may have been switched on, or the two have just met.
+        // Two-node mode may have been enabled, or the two nodes may have just made contact.
         self.pledge(now, effects);
         self.takeover_tick(now, effects);
         self.feed_guard(now, effects);
     }
 
-    /// Says what this node does without a lease, if that is news: to its guard first, for a frozen daemon tells nobody.
+    /// Publishes this node's lease-expiry policy if it has changed. The guard is told first,
+    /// because a frozen daemon could not tell it later.
     pub(super) fn pledge(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         if self.alone {
             return;
         }
-        // Whoever waits for a lease is not to wait for a long one: so do a watchdog, and the other one of two.
+        // Keep the lease short if recovery waits for it, as with watchdog fencing and in two-node
+        // mode.
         let waits =
             self.two_node(now).is_some() || self.watchdogs.contains_key(&self.settings.name);
         let is_fenced = self.has_device && !waits;
@@ -131,7 +136,7 @@ impl Machine {
         effects.push(Effect::Presence(presence::Event::Pledge(pledge)));
     }
 
-    /// Tells the guard until when this node may go on.
+    /// Sends the lease expiry to the guard.
     fn feed_guard(&self, now: &Now, effects: &mut Vec<Effect>) {
         if seeded(Bug::GuardNotFed) {
             return;
@@ -145,17 +150,18 @@ impl Machine {
         }));
     }
 
-    /// Whether what runs here goes on without a lease.
+    /// Whether local resources keep running without a lease.
     pub(super) fn keeps(&self, now: &Now) -> bool {
         convert::keeps(&self.cib, now.presence.may_keep) || self.goes_on(now)
     }
 
-    /// The same, because it is not known which of two nodes is dead.
+    /// Whether local resources keep running because it is unknown which of two nodes is down.
     pub(super) fn goes_on(&self, now: &Now) -> bool {
         now.presence.may_keep && self.two_node(now).is_some_and(two_node::goes_on)
     }
 
-    /// In two-node mode, and with fencing as that wants it.
+    /// Returns the two-node phase if two-node mode is active and fencing, which it requires, is
+    /// enabled.
     pub(super) fn two_node(&self, now: &Now) -> Option<TwoNodePhase> {
         let phase = now.two_node?;
         devices::fencing_enabled(&self.cib).then_some(phase)
@@ -166,11 +172,11 @@ impl Machine {
         let Some(member) = self.members.iter().find(|m| m.id == peer) else {
             return;
         };
-        // A peer that is off shoots nobody.
+        // A powered-off peer cannot fence this node, so no delay is needed.
         let is_off = self.takeover.as_ref().is_some_and(|it| it.peer_is_off);
         let shot = (number, led && !is_off);
         let request = two_node::request(&now.cib, &now.input(), peer, &member.name, shot);
-        // Nobody else can help, and what the peer promised to its watchdog is not for two nodes.
+        // No other node can run the device, and watchdog fencing does not apply in two-node mode.
         let me = [self.settings.name.clone()].into_iter().collect();
         effects.push(Effect::Fencer(fencer::Event::Peers(me)));
         self.configure_fencer(now, effects);
@@ -184,12 +190,13 @@ impl Machine {
         effects.extend(peers.map(|it| Effect::Fencer(fencer::Event::Withdraw(it.name.clone()))));
     }
 
-    /// What raft knows of the peer's death, for a coordinator that has just got its authority from it.
+    /// Reports the peer loss known to Raft to a coordinator that has just gained authority through
+    /// it.
     pub(super) fn tell_lost_peer(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         let Some(loss) = &now.lost_peer else {
             return;
         };
-        // Once: the peer may come back, and then it is not dead any more.
+        // Report it only once, because the peer may rejoin.
         if self.loss_told.replace(loss.number) == Some(loss.number) {
             return;
         }
@@ -201,7 +208,7 @@ impl Machine {
             .filter(|s| s.is("node_state") && s.id() == Some(loss.peer.to_string().as_str()))
             .any(|s| s.get("expected") == Some("down"));
         if left {
-            return; // As everybody knows already.
+            return; // The CIB already records the peer as down.
         }
         let (target, by) = (member.name.clone(), loss.by.clone());
         let outside = coordinator::Event::FencedOutside { target, by };

@@ -44,9 +44,9 @@ pub(super) struct Takeover {
     planner: Planner,
     /// What the rules were computed from, besides the configuration.
     rules_for: Option<(Protection, Option<String>)>,
-    /// The plan and the record need another look.
+    /// Whether the plan and the record need to be re-evaluated.
     is_stale: bool,
-    /// Nodes with addresses under the short lease, as presence was told.
+    /// Nodes with addresses under the short lease, as last sent to the lease module.
     short_leases: BTreeSet<NodeId>,
     /// Two-node mode: the peer's power device reports it as off.
     pub(super) peer_is_off: bool,
@@ -57,7 +57,8 @@ pub(super) struct Takeover {
 /// What the fencer needs to know of other nodes.
 #[derive(Debug, Default)]
 pub(super) struct Fencing {
-    /// Operations under way, each with its target and that one's boot when it was first seen.
+    /// Open operations, each with its target and the target's boot id when the operation was first
+    /// seen.
     pending: BTreeMap<fencer::OpId, (NodeName, Option<String>)>,
     renewing: BTreeSet<NodeName>,
 }
@@ -77,7 +78,8 @@ impl Machine {
         }
     }
 
-    /// Follows the configuration. A node without a lease keeps the plan that the majority relies on.
+    /// Applies configuration changes. A node without a lease keeps the plan that the majority
+    /// relies on.
     pub(super) fn review_takeover(
         &mut self,
         now: &Now,
@@ -227,7 +229,7 @@ impl Machine {
         }
     }
 
-    /// Tells the coordinator of a lapse once it is long enough to release something.
+    /// Reports a lapse to the coordinator once it is long enough to release a resource.
     fn pass_on_lapses(&self, now: &Now, effects: &mut Vec<Effect>) {
         if !matches!(self.authority, Authority::Leader(_)) {
             return;
@@ -339,8 +341,8 @@ impl Machine {
         }
     }
 
-    /// Whether the target has rebooted and rejoined since the operation began. Should the device
-    /// hit the new boot after all, that falls silent and is fenced in its own right.
+    /// Whether the target has rebooted and rejoined since the operation began. If the device hits
+    /// the new boot after all, that boot becomes unresponsive and is fenced separately.
     fn has_rebooted(&self, (target, boot): &(NodeName, Option<String>)) -> bool {
         let boots = boot.as_deref().zip(boot_of(&self.cib, target));
         boots.is_some_and(|(then, now)| then != now)

@@ -1,4 +1,4 @@
-//! What a node does when something happens, and in which order.
+//! Tests for the node's effects and their order.
 
 use super::*;
 use crate::coordinator::{Effect as Wanted, Peer, WriteId};
@@ -8,7 +8,8 @@ use crate::raft::{Loss, TwoNodePhase, Want};
 use crate::terms::TransitionKey;
 use crate::xml::Limits;
 
-/// Two nodes and a witness, of which this is the first, with fencing and a watchdog on the second.
+/// Returns the CIB of two nodes and a witness, with fencing enabled and a watchdog on the second
+/// node. The first node is local.
 fn cib(options: &str) -> Cib {
     let text = format!(
         r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0" have-quorum="1" dc-uuid="1">
@@ -22,7 +23,7 @@ fn cib(options: &str) -> Cib {
     Cib::parse(text, &Limits::default()).expect("a CIB")
 }
 
-/// A node, and the others as it sees them.
+/// A node and its view of its components.
 struct Node {
     machine: Machine,
     now: Now,
@@ -67,12 +68,12 @@ impl Node {
         effects
     }
 
-    /// What it does, without what is for logs and displays only.
+    /// Returns the effects of an event, except those used only for logs and displays.
     fn does(&mut self, event: Event) -> Vec<String> {
         self.step(event).iter().filter_map(brief).collect()
     }
 
-    /// It has a lease for another second, in its life 7.
+    /// Gives the node a one-second lease in incarnation 7.
     fn with_lease(mut self) -> Self {
         self.now.presence.held = true;
         self.now.presence.incarnation = 7;
@@ -82,7 +83,8 @@ impl Node {
         self
     }
 
-    /// It leads in term 4, hears the second node and not the third, and its coordinator knows.
+    /// Makes the node the leader of term 4, acknowledged by its coordinator, with node 2 alive and
+    /// node 3 expired.
     fn that_leads(self) -> Self {
         let mut node = self.with_lease();
         let alive = PeerState::Alive { incarnation: 3 };
@@ -95,7 +97,7 @@ impl Node {
         node
     }
 
-    /// Its lease has run out.
+    /// Expires the lease.
     fn lost(&mut self) -> Vec<String> {
         let at = self.now.presence.until;
         self.now.mono = at;
@@ -162,7 +164,7 @@ fn the_guard_knows_a_lease_before_anything_starts_under_it() {
 }
 
 #[test]
-fn the_guard_knows_what_a_node_pledges_before_the_leader_does_and_nobody_hears_it_twice() {
+fn guard_gets_expiry_policy_before_leader_and_only_once() {
     let mut node = Node::new().with_lease();
     let freeze = r#"<nvpair id="q" name="no-quorum-policy" value="freeze"/>"#;
     let told = node.does(Event::Changed(11, cib(freeze)));
@@ -175,7 +177,8 @@ fn the_guard_knows_what_a_node_pledges_before_the_leader_does_and_nobody_hears_i
     assert!(!told.iter().any(|one| one.contains("Pledge")), "{told:?}");
 }
 
-/// Of two nodes each goes on until it is fenced, so a watchdog that nobody starves proves nothing.
+/// In two-node mode each node keeps feeding its watchdog until it is fenced, so the watchdog proves
+/// nothing.
 #[test]
 fn in_two_node_mode_no_watchdog_counts() {
     let mut node = Node::new();
@@ -190,14 +193,14 @@ fn in_two_node_mode_no_watchdog_counts() {
         led: false,
     };
     let told = node.does(Event::Want(want));
-    // Nobody else can help.
+    // No other node can run the device.
     assert_eq!(told[0], r#"fencer: Peers({"h1"})"#);
     assert_eq!(told[1], "fencer: 0 watchdogs");
     assert!(told[2].starts_with("fencer: Command(Fence("), "{told:?}");
 }
 
 #[test]
-fn who_follows_asks_all_fencers_and_a_leader_those_that_it_hears() {
+fn follower_queries_all_fencers_and_leader_only_live_ones() {
     let mut node = Node::new();
     let all = r#"fencer: Peers({"h1", "h2", "h3"})"#;
     let told = node.does(Event::Leadership(Leadership::default(), Vec::new()));
@@ -209,7 +212,7 @@ fn who_follows_asks_all_fencers_and_a_leader_those_that_it_hears() {
 }
 
 #[test]
-fn a_newer_term_is_told_at_once_and_once() {
+fn newer_term_is_forwarded_immediately_and_once() {
     let mut node = Node::new();
     let told = node.does(Event::TermSeen(Term(5)));
     assert_eq!(
@@ -221,7 +224,7 @@ fn a_newer_term_is_told_at_once_and_once() {
 }
 
 #[test]
-fn a_node_that_leaves_alone_stops_what_it_runs_and_then_may_go() {
+fn shutdown_without_cluster_stops_resources_first() {
     let mut node = Node::new().with_lease();
     let told = node.does(Event::LeaveAlone);
     let alone = [
@@ -243,9 +246,9 @@ fn a_node_that_leaves_alone_stops_what_it_runs_and_then_may_go() {
     assert!(told.contains(&"TakeOrders(false)".into()), "{told:?}");
 }
 
-/// With `freeze` it would go on for ever, and its daemon would wait for that.
+/// With `freeze`, the resources would run forever and block the daemon's shutdown.
 #[test]
-fn a_node_that_was_alone_before_it_leaves_stops_what_it_runs_too() {
+fn shutdown_after_quorum_loss_also_stops_resources() {
     let mut node = Node::new().with_lease();
     node.lost();
     let stops = |node: &Node| {
@@ -259,7 +262,7 @@ fn a_node_that_was_alone_before_it_leaves_stops_what_it_runs_too() {
 }
 
 #[test]
-fn a_coordinator_hears_of_its_authority_before_it_hears_of_nodes() {
+fn coordinator_gets_authority_before_peer_states() {
     let mut node = Node::new().with_lease();
     node.now.presence.peers = vec![(NodeId(2), PeerState::Expired, 5_000)];
     let told = node.does(leads(4));
@@ -272,7 +275,7 @@ fn a_coordinator_hears_of_its_authority_before_it_hears_of_nodes() {
 }
 
 #[test]
-fn what_was_decided_under_an_authority_that_is_gone_is_not_done() {
+fn effects_of_previous_authority_are_discarded() {
     let mut node = Node::new().that_leads();
     let write = |id| {
         let command = Command::delete_xpath("//rsc_location");
@@ -290,7 +293,7 @@ fn what_was_decided_under_an_authority_that_is_gone_is_not_done() {
 }
 
 #[test]
-fn a_node_that_is_alone_has_its_own_document_and_comes_back_to_the_common_one() {
+fn node_without_quorum_uses_overlay_until_it_rejoins() {
     let mut node = Node::new().that_leads();
     let told = node.lost();
     let alone = [
@@ -303,7 +306,7 @@ fn a_node_that_is_alone_has_its_own_document_and_comes_back_to_the_common_one() 
     assert_eq!(told, alone);
     let without_quorum = |node: &Node| node.machine.cib().root().get("have-quorum") == Some("0");
     assert!(node.machine.is_alone() && without_quorum(&node));
-    // What others write meanwhile is read afterwards.
+    // Replicated changes are applied only after rejoining.
     node.now.index = 12;
     assert!(node.does(Event::Changed(12, cib(""))).is_empty());
     let node = node.with_lease();
@@ -311,7 +314,7 @@ fn a_node_that_is_alone_has_its_own_document_and_comes_back_to_the_common_one() 
 }
 
 #[test]
-fn what_will_not_be_done_is_said_a_little_later_also_to_a_coordinator_of_its_own() {
+fn unexecuted_action_is_reported_with_and_without_quorum() {
     let mut node = Node::new().with_lease();
     let refused = || {
         let why = "no".to_owned();
@@ -327,7 +330,7 @@ fn what_will_not_be_done_is_said_a_little_later_also_to_a_coordinator_of_its_own
 }
 
 #[test]
-fn what_does_not_stop_is_killed_before_the_deadline() {
+fn remaining_resources_are_killed_before_stop_deadline() {
     let mut node = Node::new().with_lease();
     node.lost();
     let tick = || Event::Tick {
@@ -343,7 +346,7 @@ fn what_does_not_stop_is_killed_before_the_deadline() {
 }
 
 #[test]
-fn a_coordinator_hears_once_how_the_peer_of_two_died() {
+fn two_node_peer_loss_is_reported_to_coordinator_once() {
     let mut node = Node::new();
     node.now.two_node = Some(TwoNodePhase::Alone);
     node.now.lost_peer = Some(Loss {

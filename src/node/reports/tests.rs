@@ -1,4 +1,4 @@
-//! Which reports travel together.
+//! Tests for report batching and ownership claims.
 
 use super::*;
 use crate::cib::apply;
@@ -40,7 +40,7 @@ fn result(op: &str, rc: i32) -> Report {
     Report::Result(execution(op, rc))
 }
 
-/// An operation that waits for its pending entry.
+/// Returns a report of an operation waiting for its pending entry.
 pub(crate) fn pending_for_tests(ticket: i64) -> Report {
     let execution = execution("a_start_0", 193);
     Report::Pending(Execution {
@@ -49,7 +49,7 @@ pub(crate) fn pending_for_tests(ticket: i64) -> Report {
     })
 }
 
-/// A result.
+/// Returns a result report.
 pub(crate) fn result_for_tests(op: &str, rc: i32) -> Report {
     result(op, rc)
 }
@@ -115,7 +115,7 @@ fn every_result_shows_in_some_version_of_the_document() {
 }
 
 #[test]
-fn what_will_not_be_done_is_for_the_coordinator_alone() {
+fn unexecuted_action_is_not_written_to_cib() {
     let key = execution("a_start_0", 0).key;
     let why = "a_start_0: leaves".to_owned();
     let reports = vec![Report::NotDone { key, why }];
@@ -126,7 +126,7 @@ fn what_will_not_be_done_is_for_the_coordinator_alone() {
 }
 
 #[test]
-fn a_result_of_an_earlier_life_is_refused() {
+fn result_of_earlier_incarnation_is_rejected() {
     let entry = |life: &str| {
         let text = format!(
             r#"<cib><configuration/><status><node_state id="1" uname="h1" incarnation="{life}"/></status></cib>"#
