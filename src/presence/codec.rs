@@ -1,6 +1,6 @@
-//! How the words of presence travel. Until the cluster's language has promises they are what older releases know, postcard in
-//! a frame; promises are messages with numbered fields (`proto/lease.proto`), and their frames are marked. Both may come over
-//! one connection, for nodes hear of a new level one after the other.
+//! Wire encoding of lease messages. Below cluster level 2 they are postcard frames, which older
+//! releases understand. Quorum lease messages are protobuf (`proto/lease.proto`) in flagged frames.
+//! Both may share one connection, because nodes learn of a new level at different times.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,19 +14,19 @@ use super::types::{Answer, Event, Grant, Question, Refusal, Renewal, Startup, Wo
 use crate::terms::{Disks, NodeId, Pledge, Term};
 use crate::wire::lease;
 
-/// Set in the length of a frame that holds a message with numbered fields.
+/// Flag in the length field of a protobuf frame.
 const NUMBERED: u16 = 1 << 15;
-/// Largest message of the older form, which is a few dozen bytes.
+/// Size limit for postcard messages, which are a few dozen bytes in practice.
 const MAX_OLD: usize = 512;
 
-/// What a node asks.
+/// A lease request.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Asked {
     Renewal(Renewal),
     Question(Question),
 }
 
-/// What it is answered.
+/// A response to a lease request.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Answered {
     Grant(Grant),
@@ -34,7 +34,7 @@ pub(super) enum Answered {
 }
 
 impl Asked {
-    /// Whose name it bears.
+    /// Returns the sender named in the message.
     pub(super) fn node(&self) -> NodeId {
         match self {
             Self::Renewal(renewal) => renewal.node,
@@ -59,9 +59,9 @@ impl Answered {
     }
 }
 
-/// What can be put into a frame.
+/// A message that can be encoded in a frame.
 pub(super) trait Form: Sized {
-    /// The mark of the frame, and what is in it.
+    /// Returns the frame's flag and payload.
     fn write(&self) -> io::Result<(u16, Vec<u8>)>;
     fn read_old(body: &[u8]) -> io::Result<Self>;
     fn read_numbered(body: &[u8]) -> io::Result<Self>;
@@ -266,7 +266,7 @@ fn from_disks(disks: Disks) -> Vec<Vec<u8>> {
     ids.map(|id| id.as_bytes().to_vec()).collect()
 }
 
-/// What is no name of a disk counts as one that can't be read.
+/// An invalid UUID counts as an unreadable disk.
 fn to_disks(disks: &[Vec<u8>]) -> Disks {
     let id = |bytes: &Vec<u8>| Uuid::from_slice(bytes).ok().filter(|id| !id.is_max());
     Disks::new(disks.iter().map(id))
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn promises_arrive_as_they_were_said() {
+    async fn quorum_lease_messages_round_trip() {
         let roll = Roll { term: 3, index: 77 };
         let question = Asked::Question(Question {
             node: NodeId(2),
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_older_releases_say_stays_as_it_was() {
+    async fn legacy_encoding_is_unchanged() {
         let renewal = Asked::Renewal(Renewal {
             term: Term(2),
             node: NodeId(3),

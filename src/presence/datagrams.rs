@@ -1,5 +1,5 @@
-//! Heartbeats as UDP datagrams. After an interruption TCP waits for its retransmission timer or
-//! for a new handshake; a datagram gets through at once. One is sent, beside the copies over TCP,
+//! Heartbeats as UDP datagrams. After an interruption TCP waits for its retransmission timer or for
+//! a new handshake; a datagram gets through at once. One is sent in addition to the TCP copies
 //! whenever the previous heartbeat is unanswered. Where UDP is blocked, TCP alone works.
 //!
 //! The keys are exported from a TLS connection between the same two nodes, and outlive it for a
@@ -29,7 +29,7 @@ const LABEL: &[u8] = b"EXPORTER-systole-heartbeat";
 
 type SessionId = [u8; 8];
 
-/// The session id, the key of the asking node, and the key of the voter.
+/// The session id, the sender's key, and the voter's key.
 pub(super) struct Secret([u8; 72]);
 
 impl Secret {
@@ -57,7 +57,7 @@ fn nonce(counter: u64) -> Nonce {
 }
 
 impl Cipher {
-    /// The ends of the asking node and of the voter.
+    /// Returns the ciphers of the heartbeat sender and of the voter.
     fn pair(Secret(secret): &Secret) -> (Self, Self) {
         let key = |at: usize| {
             let key = UnboundKey::new(&CHACHA20_POLY1305, &secret[at..at + 32]);
@@ -86,7 +86,7 @@ impl Cipher {
         Some([&self.id[..], &self.sent.to_be_bytes(), &body].concat())
     }
 
-    /// None for a datagram that is forged, damaged, replayed or overtaken.
+    /// Decrypts a datagram. Returns `None` if it is forged, corrupt, replayed or out of order.
     fn open<T: Form>(&mut self, datagram: &mut [u8]) -> Option<T> {
         let (id, rest) = datagram.split_first_chunk_mut::<8>()?;
         let (counter, body) = rest.split_first_chunk_mut::<8>()?;
@@ -110,7 +110,7 @@ struct Session {
     /// The revision of the keyring at which the certificate was last accepted.
     revision: u64,
     cipher: Cipher,
-    /// Where the next answer goes.
+    /// The destination of the next response.
     asked_from: Option<(Rc<UdpSocket>, SocketAddr)>,
 }
 
@@ -179,7 +179,7 @@ pub(super) async fn serve(address: SocketAddr, tls: Tls, events: mpsc::Sender<Ev
     }
 }
 
-/// Answers a node wherever it has asked by datagram.
+/// Sends a response to every address from which the node sent a heartbeat datagram.
 pub(super) fn answer(to: NodeId, answer: &Answered) {
     SESSIONS.with_borrow_mut(|sessions| {
         for session in sessions.values_mut().filter(|session| session.node == to) {
@@ -192,7 +192,7 @@ pub(super) fn answer(to: NodeId, answer: &Answered) {
     });
 }
 
-/// The asking node's end, for one connection. Each new connection replaces the session.
+/// The heartbeat sender's end, for one connection. Each new connection replaces the session.
 #[derive(Clone, Default)]
 pub(super) struct Client(Rc<RefCell<Option<Connected>>>);
 
@@ -260,7 +260,7 @@ mod tests {
     use crate::presence::Question;
 
     #[test]
-    fn only_a_fresh_intact_datagram_of_the_other_end_opens() {
+    fn only_fresh_intact_datagram_from_peer_is_accepted() {
         let secret = Secret(std::array::from_fn(|at| at as u8));
         let (mut node, mut voter) = Cipher::pair(&secret);
         let asked = Asked::Question(Question {

@@ -1,5 +1,5 @@
-//! The thread of presence: its connections (`links.rs`), and a clock. It shares nothing with the rest of the daemon but
-//! channels, so that a busy daemon does not lose its lease.
+//! The lease thread, with its own connections (`links.rs`) and timers. It shares only channels with
+//! the rest of the daemon, so that a busy daemon does not lose its lease.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -24,55 +24,56 @@ use crate::counts;
 use crate::process::cannot_listen;
 use crate::terms::{NodeId, Term};
 
-/// Connections made with a former certificate are used for so long beside the new ones.
+/// How long connections made with the previous certificate are used alongside the new ones.
 pub const OVERLAP_MS: u64 = 2_000;
-/// After a note that could not be written.
+/// Retry interval after a failed note write.
 const NOTE_AGAIN: Duration = Duration::from_secs(1);
-/// Events waiting for the thread; the daemon waits when it is full.
+/// Capacity of the event queue. The daemon waits when it is full.
 const QUEUE: usize = 256;
 
-/// Who may speak with whom, and how.
+/// TLS configuration and peer authentication.
 #[derive(Clone)]
 pub struct Tls {
-    /// For connections that come in, as it is at the moment.
+    /// Returns the current configuration for incoming connections.
     pub server: Arc<dyn Fn() -> Arc<rustls::ServerConfig> + Send + Sync>,
-    /// For connections to those that are asked, likewise.
+    /// Returns the current configuration for outgoing connections.
     pub client: Arc<dyn Fn() -> Arc<rustls::ClientConfig> + Send + Sync>,
-    /// The name which peers' certificates carry.
+    /// The server name in peers' certificates.
     pub server_name: ServerName<'static>,
-    /// The node that a verified certificate belongs to; none when that has a newer one.
+    /// Maps a verified certificate to its node. Returns `None` if the node has a newer certificate.
     pub peer_of: Arc<dyn Fn(&[u8]) -> Option<NodeId> + Send + Sync>,
-    /// Changes when `peer_of` may say something else.
+    /// Changes whenever the result of `peer_of` may change.
     pub revision: Arc<dyn Fn() -> u64 + Send + Sync>,
-    /// Changes when this node has another certificate, and its connections are to be made anew.
+    /// Changes when this node gets a new certificate and must reconnect.
     pub round: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
 
-/// What the thread needs to know at start.
+/// Startup settings of the thread.
 pub struct Settings {
     /// This node.
     pub node: NodeId,
-    /// Drawn at random by the daemon.
+    /// The incarnation, chosen at random by the daemon.
     pub incarnation: u64,
-    /// What this voter keeps on disk.
+    /// The voter's persistent state.
     pub notebook: Notebook,
-    /// How long is long.
+    /// The timing profile.
     pub timing: Timing,
-    /// Where to listen at present.
+    /// The current listen addresses.
     pub listen: watch::Receiver<Vec<SocketAddr>>,
-    /// Encryption.
+    /// The TLS configuration.
     pub tls: Tls,
-    /// The newest term seen by raft's log store; raised before a vote leaves this node.
+    /// The newest term seen by the Raft log store. It is raised before this node sends a vote.
     pub highest_term: Arc<AtomicU64>,
-    /// Where the newest list of voters stands in raft's log (term and index); changed before its entry is acknowledged.
+    /// Term and index of the newest voter configuration in the Raft log. It is updated before the
+    /// entry is acknowledged.
     pub newest_voters: Arc<Mutex<(u64, u64)>>,
 }
 
-/// The daemon's end of the thread.
+/// The daemon's handle to the thread.
 #[derive(Clone)]
 pub struct Handle {
     events: mpsc::Sender<Event>,
-    /// Where each node listens for presence.
+    /// The lease protocol addresses of each node.
     addresses: Arc<Mutex<BTreeMap<NodeId, Vec<SocketAddr>>>>,
     view: watch::Receiver<View>,
     on_renewal: Arc<OnceLock<OnRenewal>>,
@@ -82,32 +83,33 @@ pub struct Handle {
 type OnRenewal = Box<dyn Fn(&View) + Send + Sync>;
 
 impl Handle {
-    /// Tells the thread what happened. Waits while its queue is full.
+    /// Sends an event to the thread, waiting while its queue is full.
     pub async fn tell(&self, event: Event) {
-        // A thread that is gone means that the daemon is going, too.
+        // If the thread has exited, the daemon is shutting down too.
         let _ = self.events.send(event).await;
     }
 
-    /// Says where the nodes listen from now on.
+    /// Updates the addresses of the nodes.
     pub fn set_addresses(&self, addresses: BTreeMap<NodeId, Vec<SocketAddr>>) {
         *self.addresses.lock().expect("no panic while held") = addresses;
     }
 
-    /// Has each renewal passed on from the presence thread itself, however busy the rest of the daemon is.
+    /// Registers a callback for each renewal. It runs on the presence thread, however busy the rest
+    /// of the daemon is.
     pub(crate) fn on_renewal(&self, call: impl Fn(&View) + Send + Sync + 'static) {
         let _ = self.on_renewal.set(Box::new(call));
     }
 
-    /// The newest picture.
+    /// Returns the latest status.
     pub fn view(&self) -> View {
         self.view.borrow().clone()
     }
 }
 
-/// Starts the thread. Its judgements arrive on the returned channel.
+/// Starts the thread. Its effects arrive on the returned channel.
 ///
 /// # Errors
-/// Fails when none of the addresses can be listened on, naming them.
+/// Fails if it cannot listen on any of the addresses. The error lists them.
 pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedReceiver<Effect>)> {
     let mut opened = Vec::new();
     let mut failed = Vec::new();
@@ -135,7 +137,7 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
     std::thread::Builder::new()
         .name("presence".into())
         .spawn(move || {
-            // The lease must be renewed on a loaded machine, too.
+            // The lease must be renewed even under high load.
             if let Err(e) = crate::process::favour_this_thread() {
                 tracing::debug!("presence runs without realtime scheduling: {e}");
             }
@@ -239,7 +241,7 @@ async fn run(
     }
 }
 
-/// How close it was, whenever the lease was renewed, and whether it ran out.
+/// Updates the metrics for lease losses and for the margin left at each renewal.
 fn count(before: &View, after: &View, now: Mono) {
     if before.held && !after.held {
         counts::LEASE_LOSSES.add();
@@ -250,7 +252,8 @@ fn count(before: &View, after: &View, now: Mono) {
     }
 }
 
-/// Writes until it is written: a disk may be full, or stand still. Leases go on meanwhile.
+/// Writes a note, retrying until it succeeds: the disk may be full or stalled. Leases are renewed
+/// meanwhile.
 async fn note_down(notebook: Notebook, note: Note, events: mpsc::Sender<Event>) {
     let mut told = false;
     loop {

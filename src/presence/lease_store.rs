@@ -1,4 +1,4 @@
-//! The file in which a voter finds its [`Note`] after a restart.
+//! The file that stores a voter's [`Note`] across restarts.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,16 +11,18 @@ use super::quorum_lease::Note;
 use crate::files::{self, seal, unseal};
 use crate::wire::lease;
 
-/// Where the note is, and whose it is.
+/// The note's path and owner.
 #[derive(Debug, Clone)]
 pub struct Notebook {
     path: PathBuf,
-    /// Sealed into the note, so that one of an earlier member in the same directory is none.
+    /// Included in the seal, so that a note left in the same directory by an earlier member is
+    /// rejected.
     owner: String,
 }
 
 impl Notebook {
-    /// The one in a node's directory; `incarnation` was drawn when the node joined.
+    /// Returns the notebook in a node's data directory. `incarnation` was generated when the node
+    /// joined.
     pub fn new(data: &Path, incarnation: Uuid) -> Self {
         Self {
             path: data.join("promises"),
@@ -28,7 +30,8 @@ impl Notebook {
         }
     }
 
-    /// What an earlier daemon has noted. Without a note, or with one that can't be read, this voter expects the worst.
+    /// Reads the previous daemon's note. If it is missing or unreadable, the voter assumes the
+    /// worst case.
     pub(super) fn read(&self) -> Option<Note> {
         let sealed = match std::fs::read(&self.path) {
             Ok(sealed) => sealed,
@@ -70,7 +73,7 @@ mod tests {
     use crate::presence::Roll;
 
     #[test]
-    fn a_note_is_found_by_its_owner_alone_and_only_whole() {
+    fn note_is_read_only_if_intact_and_owned() {
         let dir = tempfile::tempdir().unwrap();
         let mine = Notebook::new(dir.path(), Uuid::from_u128(1));
         assert_eq!(mine.read(), None);

@@ -1,6 +1,6 @@
-//! The connections of presence: to each address of the leader, and from each address of those that ask us. Every question
-//! goes over all of them, and so does every answer: the loss of one network costs no lease any time. The machine knows
-//! copies from news.
+//! Lease protocol connections: outgoing to each address of the leader or voters, and incoming from
+//! their peers. Requests and responses are sent over all of them, so the loss of one network does
+//! not delay any renewal. The state machine discards duplicates.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -19,29 +19,29 @@ use super::types::Event;
 use crate::process::cannot_listen;
 use crate::terms::NodeId;
 
-/// Between two attempts to listen on an address that is not there.
+/// Retry interval for listening on an unavailable address.
 const AGAIN: Duration = Duration::from_secs(2);
-/// A dead host must not hold a connection for the minutes that TCP retries by itself.
+/// TCP user timeout, so that a dead host does not hold a connection for minutes of retransmissions.
 const SILENCE: Duration = Duration::from_secs(1);
 
 thread_local! {
-    /// Open connections of those that ask us, by node.
+    /// Open incoming connections, by node.
     static ASKERS: RefCell<BTreeMap<NodeId, Vec<mpsc::Sender<Answered>>>> =
         const { RefCell::new(BTreeMap::new()) };
 }
 
-/// Answers a node, over every path that it has opened.
+/// Sends a response to a node over all its open connections.
 pub(super) fn answer(to: NodeId, answer: &Answered) {
     datagrams::answer(to, answer);
     ASKERS.with_borrow(|askers| {
         for asker in askers.get(&to).into_iter().flatten() {
-            // A path that is stuck misses this answer: the next one says the same.
+            // A stalled path drops this response; the next one supersedes it.
             let _ = asker.try_send(answer.clone());
         }
     });
 }
 
-/// Where this node listens for leases.
+/// This node's lease protocol listeners.
 pub(super) struct Entrances {
     tls: Tls,
     events: mpsc::Sender<Event>,
@@ -50,7 +50,8 @@ pub(super) struct Entrances {
 }
 
 impl Entrances {
-    /// Opened before, so that a daemon that can listen nowhere says so when it starts.
+    /// Takes listeners that are already bound, so that a daemon that cannot listen on any address
+    /// fails at startup.
     pub(super) fn new(
         tls: Tls,
         events: mpsc::Sender<Event>,
@@ -68,7 +69,8 @@ impl Entrances {
         entrances
     }
 
-    /// Follows what is wanted; what can't be listened on is tried again and again.
+    /// Keeps the listeners in sync with the configured addresses, retrying those that cannot be
+    /// bound.
     pub(super) async fn keep(mut self, mut wanted: watch::Receiver<Vec<SocketAddr>>) {
         loop {
             let addresses = wanted.borrow_and_update().clone();
@@ -76,7 +78,7 @@ impl Entrances {
             let missing = !self.told.is_empty();
             tokio::select! {
                 changed = wanted.changed() => if changed.is_err() {
-                    // Nobody can want anything else any more.
+                    // The sender is gone, so the addresses can no longer change.
                     std::future::pending::<()>().await;
                 },
                 () = tokio::time::sleep(AGAIN), if missing => {}
@@ -123,14 +125,14 @@ impl Entrances {
     }
 }
 
-/// A listener that is not yet part of a runtime.
+/// Binds a listener that is not yet registered with a runtime.
 pub(super) fn listen(address: SocketAddr) -> std::io::Result<std::net::TcpListener> {
     let listener = std::net::TcpListener::bind(address)?;
     listener.set_nonblocking(true)?;
     Ok(listener)
 }
 
-/// Serves the nodes that ask us.
+/// Accepts and serves incoming connections.
 async fn accept(listener: TcpListener, tls: Tls, events: mpsc::Sender<Event>) {
     loop {
         let stream = match listener.accept().await {
@@ -186,7 +188,7 @@ async fn serve(
                 revision = (tls.revision)();
                 (tls.peer_of)(&certificate).ok_or_else(unbelieved)?;
             }
-            // The certificate says who asks, not the message.
+            // The certificate, not the message, identifies the sender.
             if asked.node() != node {
                 return Err(std::io::Error::other(format!(
                     "node {node} asked in the name of node {}",
@@ -198,7 +200,7 @@ async fn serve(
             }
         }
     };
-    // A path that is cut ends with what is written to it: nothing comes in that would tell.
+    // A broken path is detected only by writing to it, since nothing more arrives on it.
     let result = tokio::select! {
         result = reading => result,
         result = writing => result,
@@ -217,13 +219,13 @@ async fn serve(
     result
 }
 
-/// The way to one address of a node.
+/// A link to one address of a node.
 pub(super) struct Link {
     pub(super) stream: mpsc::Sender<Asked>,
     pub(super) datagrams: Client,
 }
 
-/// Keeps a connection to one address of a node while there is something to ask it.
+/// Maintains a connection to one address of a node while there are heartbeats to send.
 pub(super) fn link(
     to: NodeId,
     address: SocketAddr,
@@ -288,7 +290,8 @@ pub(super) fn link(
     link
 }
 
-/// The other end was closed by its kernel. A machine without power, or behind a cut cable, says nothing.
+/// Whether the peer's kernel closed the connection. A machine without power or with a cut cable
+/// sends nothing.
 fn is_hang_up(e: &std::io::Error) -> bool {
     use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
     matches!(e.kind(), UnexpectedEof | ConnectionReset)
@@ -308,7 +311,7 @@ async fn connect(
 fn tune(stream: &TcpStream) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = socket2::SockRef::from(stream);
-    // What is lost is sent again after the same short time, however often.
+    // Retransmit at a constant short interval instead of backing off.
     let _ = socket.set_tcp_thin_linear_timeouts(true);
     socket.set_tcp_user_timeout(Some(SILENCE))
 }

@@ -1,19 +1,21 @@
-//! Who is there, and who may run on. From the second level of the cluster's language on the voters promise leases by
-//! themselves (`promise/`, used in `machine/voter_leases.rs`). Before, and with nodes of older releases, who leads grants them:
+//! State machine for failure detection and run leases. From cluster level 2 on, the voters promise
+//! leases directly (`promise/`, used in `machine/promised.rs`). Below that level, and with nodes of
+//! older releases, the leader grants them as follows.
 //!
-//! The lease, as told to a colleague: every lease in the cluster hangs on one moment, the last one at
-//! which the leader *knows* that a majority of voters still followed it. A node asks; the leader
-//! answers with what is left of `lease_ms` since that moment; the node counts it from when it
-//! *asked*. So no lease of a term outlives that moment by more than `lease_ms`.
+//! Every lease in the cluster derives from one point in time: the last at which the leader *knows*
+//! that a majority of voters still followed it. A node requests a renewal. The leader responds with
+//! what is left of `lease_ms` since that time, and the node measures this from when it *sent* the
+//! request. So no lease of a term outlasts that time by more than `lease_ms`.
 //!
 //! ```text
 //!   voter    ask(echo 7) ----------.            the voter still followed us when it got grant 7,
-//!   leader   grant 7 sent at t7     `-> heard   so its voice counts from t7, not from now
+//!   leader   grant 7 sent at t7     `-> heard   so its support counts from t7, not from now
 //! ```
 //!
-//! A new leader was elected by a majority which shares a voter with the old one's, and that voter
-//! echoed for the last time before it voted (it raises its term first, and renews no older one).
-//! So a new leader that waits `lease_ms` from its election has outwaited every older lease.
+//! A new leader is elected by a majority that shares a voter with the old leader's majority. That
+//! voter sent its last echo before it voted, because it raises its term first and renews no older
+//! term. So once a new leader has waited `lease_ms` from its election, every older lease has
+//! expired.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -25,10 +27,10 @@ use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, Pledge, Term};
 
-/// Questions and grants remembered: enough for the longest round trip within a lease.
+/// Number of requests and grants remembered: enough for the longest round trip within a lease.
 const REMEMBERED: usize = 64;
 
-/// Presence of one node; on the leader also its knowledge of all others.
+/// The lease state of one node and, on the leader, the state of all peers.
 #[derive(Debug)]
 pub struct Machine {
     me: NodeId,
@@ -39,37 +41,39 @@ pub struct Machine {
     voters: Vec<BTreeSet<NodeId>>,
     members: BTreeSet<NodeId>,
     last_step: Option<Mono>,
-    /// When a leader of this node last answered, and which.
+    /// The leader that last responded to this node, and when.
     last_answer: Option<(NodeId, Mono)>,
-    /// Since when this node asks its leader.
+    /// When this node began sending renewals to its current leader.
     led_since: Mono,
-    /// For how long the newest leader that was followed left questions unanswered, when it was given up.
+    /// The previous leader, and how long it had been unresponsive when its term ended.
     unanswered: Option<(NodeId, u64)>,
-    /// This node may run resources until here.
+    /// This node may run resources until this time.
     lease_until: Mono,
-    /// When the newest question was asked that a majority answered by a promise.
+    /// Send time of the newest heartbeat that a majority answered with a promise.
     heard_at: Mono,
     held: bool,
-    /// When this life first asked for a lease, while it has never had one.
+    /// When this incarnation first requested a lease, if it has never held one.
     unheeded_since: Option<Mono>,
-    /// This life of the node counts as dead: until here it has time to stop what it runs, whoever would grant it a lease.
+    /// Set when this incarnation is declared dead. Until this time the node accepts no lease, so
+    /// that it can stop its resources.
     lets_go_until: Mono,
     asks: VecDeque<(u64, Mono)>,
     next_ask: u64,
-    /// What this node does when its lease runs out.
+    /// This node's lease-expiry policy.
     pledge: Option<Pledge>,
-    /// The newest question that said "I let go": whoever heard it counts on that, answered or not.
+    /// The newest heartbeat that promised to stop resources on expiry. A receiver may rely on it
+    /// even if no response arrived.
     lets_go_since: u64,
-    /// The newest question that was answered by a lease.
+    /// The newest heartbeat that was answered with a lease.
     granted: u64,
     ask_at: Mono,
     echo: Option<u64>,
     reign: Option<Reign>,
-    /// When a daemon was last seen to end; it is forgotten when it speaks again.
+    /// When each peer's daemon was last seen to exit. Cleared by its next heartbeat.
     hung_up: BTreeMap<NodeId, Mono>,
     near_misses: u64,
     longest_pause_ms: u64,
-    /// The voters promise leases by themselves; who leads grants none any more.
+    /// Whether quorum leases are in use. The leader then grants none itself.
     promises: bool,
     promised: Promised,
     /// Silence after which a suspected node is lost; 0 where suspicion is enough.
@@ -79,44 +83,45 @@ pub struct Machine {
     lapsed_after: Mono,
 }
 
-/// What a leader keeps while its term lasts.
+/// The leader's state for its current term.
 #[derive(Debug)]
 struct Reign {
     since: Mono,
     grants: VecDeque<(u64, Mono)>,
     next_grant: u64,
-    /// Last moment at which this voter is known to have followed us.
+    /// The last time at which each voter is known to have followed this leader.
     followed: BTreeMap<NodeId, Mono>,
     peers: BTreeMap<NodeId, Peer>,
     majority: bool,
-    /// The life of our own daemon that was last reported.
+    /// This node's last reported incarnation.
     myself: Option<u64>,
-    /// What our own node was last reported to do without a lease.
+    /// This node's last reported lease-expiry policy.
     own_pledge: Option<Pledge>,
 }
 
 #[derive(Debug)]
 struct Peer {
     state: Option<PeerState>,
-    /// The newest life that spoke while we had its ear, or none yet.
+    /// The newest incarnation seen while the peer was receiving our responses, if any.
     life: Option<u64>,
-    /// When we gave the newest answer that is known to have arrived; the beginning of the term before there is one.
+    /// Send time of the newest response known to have arrived; initially the start of the term.
     reached: Mono,
-    /// The life of its daemon that fencing ended.
+    /// The peer's fenced incarnation.
     condemned: Option<u64>,
     heard: Mono,
-    /// Whether this daemon ever heard it: one that was never there is not lost, but late.
+    /// Whether this daemon has ever seen the peer. One that was never seen may just be starting
+    /// late.
     ever_heard: bool,
-    /// No lease of this node lasts longer than this.
+    /// Upper bound on the expiry of the peer's leases.
     lease_bound: Mono,
-    /// What it said with the newest question.
+    /// The lease-expiry policy in the peer's newest request.
     pledge: Option<Pledge>,
-    /// Which lives of it spoke, and their questions.
+    /// The peer's incarnations and sequence numbers, for deduplication.
     lives: Lives,
 }
 
 impl Machine {
-    /// Presence of node `me`, whose daemon drew `incarnation` when it started.
+    /// Creates the state machine of node `me`, whose daemon started with `incarnation`.
     pub fn new(me: NodeId, incarnation: u64, timing: Timing) -> Self {
         Self {
             me,
@@ -154,13 +159,13 @@ impl Machine {
         }
     }
 
-    /// The same with what an earlier daemon of this node had noted on its disk.
+    /// Restores the note that an earlier daemon of this node left on disk.
     pub fn with_note(mut self, found: Option<Note>) -> Self {
         self.promised.notes = Notes::new(found);
         self
     }
 
-    /// Takes one event; says in `effects` what follows.
+    /// Handles one event and appends the resulting effects to `effects`.
     pub fn step(&mut self, now: Mono, event: Event, effects: &mut Vec<Effect>) {
         if self.last_step.is_none() {
             self.promised.begin(now);
@@ -170,7 +175,8 @@ impl Machine {
         if self.promises {
             self.listen(now);
             self.review_short_lease(now, effects);
-            // What arrives too late helps no life that is over.
+            // Check for expiry first: a late response must not revive an incarnation that has
+            // ended.
             self.give_up_a_life_in_vain(now);
             self.review_lease(now, effects);
         }
@@ -188,8 +194,8 @@ impl Machine {
                 self.voters = voters;
                 self.members = members;
                 self.new_term(now, term);
-                // A term has one leader. That raft does not hear it for a moment is no reason to stop
-                // asking: silence here would be taken for the death of this node.
+                // A term has only one leader. Keep sending renewals even if Raft briefly loses
+                // contact with it, or the leader would consider this node dead.
                 let deposed = leader.is_none() && self.leader == Some(self.me);
                 if term == self.term && leader != self.leader && (leader.is_some() || deposed) {
                     self.leader = leader;
@@ -257,9 +263,10 @@ impl Machine {
         );
     }
 
-    /// When [`Event::Tick`] is due at the latest.
+    /// Returns the deadline for the next [`Event::Tick`].
     pub fn wake_at(&self, now: Mono) -> Mono {
-        // At least once per renewal, so that a pause of this thread is told from a quiet network.
+        // Wake at least once per heartbeat interval, to distinguish a pause of this thread from a
+        // quiet network.
         let mut at = now.plus(self.timing.renew_ms);
         if self.promises {
             at = at.min(self.next_judgement(now));
@@ -290,7 +297,7 @@ impl Machine {
         at.max(now.plus(1))
     }
 
-    /// The picture of now.
+    /// Returns a snapshot of the current state.
     pub fn view(&self, now: Mono) -> View {
         let (peers, pledges) = match self.promises {
             true => self.promised.known(self.me, now),
@@ -321,7 +328,7 @@ impl Machine {
         }
     }
 
-    /// What this leader knows of its peers, and of what all do without a lease.
+    /// Returns the leader's view of its peers, and the lease-expiry policies of all nodes.
     fn known(&self, now: Mono) -> (Vec<(NodeId, PeerState, u64)>, Vec<(NodeId, Pledge)>) {
         let Some(reign) = &self.reign else {
             return Default::default();
@@ -336,8 +343,8 @@ impl Machine {
         )
     }
 
-    /// A thread that slept through its own deadlines has heard nobody, and so may judge nobody:
-    /// what it missed waits in its sockets.
+    /// Detects a pause of this thread. Heartbeats may be waiting in its sockets, so the pause must
+    /// not count as peer silence.
     fn notice_pause(&mut self, now: Mono) {
         let pause = self.last_step.map_or(0, |last| now.since(last));
         self.last_step = Some(now);
@@ -345,7 +352,7 @@ impl Machine {
         if pause * 2 > self.timing.suspect_ms {
             self.promised.slept(now);
             for peer in self.reign.iter_mut().flat_map(|r| r.peers.values_mut()) {
-                // Who was missed before does not come back by this.
+                // This does not revive a peer that was already unresponsive.
                 if matches!(peer.state, None | Some(PeerState::Alive { .. })) {
                     peer.heard = now;
                 }
@@ -356,7 +363,8 @@ impl Machine {
         }
     }
 
-    /// A leader that is given up is asked nothing any more, so only what it left unanswered until then speaks against it.
+    /// Adopts a newer term. The old leader gets no more renewals, so only its silence up to now
+    /// counts against it.
     fn new_term(&mut self, now: Mono, term: Term) {
         if term > self.term {
             if let Some(leader) = self.leader {
@@ -368,7 +376,7 @@ impl Machine {
             self.leader = None;
             self.echo = None;
             if self.promises {
-                // Whoever leads next has to hear that this node knows of it.
+                // The next leader must learn that this node knows the new term.
                 self.ask_at = now;
             }
         }
@@ -400,7 +408,7 @@ impl Machine {
             .retain(|id, _| self.voters.iter().any(|set| set.contains(id)));
         for id in self.members.iter().filter(|id| **id != self.me) {
             reign.peers.entry(*id).or_insert_with(|| {
-                // The silence of a leader that died began before the election, which it caused.
+                // A dead leader's silence began before the election that it caused.
                 let silent = unanswered.filter(|(leader, _)| leader == id);
                 let heard = silent.map_or(now, |(_, ms)| now.minus(ms));
                 Peer {
@@ -422,7 +430,7 @@ impl Machine {
         self.new_term(now, renewal.term);
         self.reign_or_not(now);
         if renewal.term < self.term || self.leader != Some(self.me) {
-            return; // An older term, or not ours to answer: the asker finds its leader by itself.
+            return; // Stale term, or this node is not the leader: the sender finds the leader through Raft.
         }
         let Some(reign) = &mut self.reign else { return };
         if let Some(peer) = reign.peers.get_mut(&renewal.node) {
@@ -451,7 +459,8 @@ impl Machine {
         }
         self.hung_up.remove(&renewal.node);
         peer.reached = peer.reached.max(echoed.unwrap_or(peer.reached));
-        // A node that speaks and does not hear, with half a cable perhaps, counts as silent: it can't be told anything.
+        // A node that sends but cannot receive (a one-way link) counts as unresponsive, because it
+        // cannot take commands.
         let hears_us = now.since(peer.reached) <= 2 * self.timing.suspect_ms;
         let mut valid_ms = 0;
         if hears_us {
@@ -494,8 +503,8 @@ impl Machine {
         else {
             return;
         };
-        // Grants come over every path, too, and perhaps late. Counted from the question, the lease in a copy ends when it
-        // always did; but a copy is no sign of life.
+        // Grants also arrive over every path, possibly late. A duplicate is measured from the
+        // request and so has the same expiry, but it is not a sign of life.
         if self.echo.is_some_and(|newest| grant.grant <= newest) {
             self.extend_lease(asked, &grant);
             return;
@@ -504,7 +513,8 @@ impl Machine {
         self.last_answer = Some((from, now));
         self.echo = Some(grant.grant);
         if grant.valid_ms == 0 {
-            // The leader needs to hear our echo before it can grant: tell it at once.
+            // The leader needs this node's echo before it can grant a lease, so send it
+            // immediately.
             self.ask_at = now;
             return;
         }
@@ -525,17 +535,19 @@ impl Machine {
         }
     }
 
-    /// Whether this node may go on without a lease, should its policy say so: only what the leader was told when it
-    /// granted the lease counts, and nothing that it may have heard since.
+    /// Whether this node may keep its resources running without a lease, if its policy says so.
+    /// That requires that the leader knew this policy when it granted the lease, and cannot have
+    /// received a promise to stop since.
     fn may_keep(&self) -> bool {
         if self.leader == Some(self.me) && !self.promises {
-            // Its own judge, as long as it leads; whoever leads next outwaits its lease and goes by the CIB.
+            // A leader uses its own current policy. Its successor waits for its lease to expire and
+            // then uses the CIB.
             return self.pledge.is_none_or(|pledge| !pledge.lets_go);
         }
         self.lets_go_since == 0 || self.granted > self.lets_go_since
     }
 
-    /// What follows from the time alone.
+    /// Performs all time-driven work.
     fn settle(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         self.give_up_a_life_in_vain(now);
         if self.promises {
@@ -555,7 +567,7 @@ impl Machine {
         is_open.then(|| self.heard_at.plus(self.timing.lease_ms))
     }
 
-    /// Runs before an answer is counted: a late renewal must not hide the gap before it.
+    /// Runs before a response is processed: a late renewal must not hide the gap before it.
     fn review_short_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if self.short_lease_ends().is_some_and(|end| end <= now) {
             self.lapsed_after = self.heard_at;
@@ -563,7 +575,7 @@ impl Machine {
         }
     }
 
-    /// The beginning and the end of a lease.
+    /// Emits an effect when the lease is acquired or expires.
     fn review_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let until = match now < self.lets_go_until {
             true => now.min(self.lease_until),
@@ -577,16 +589,18 @@ impl Machine {
             self.held = false;
             self.lease_until = until;
             self.startup.resumed = true;
-            // From here on this node acts alone: whatever the cluster knows of it is out of date,
-            // and it comes back as somebody new.
+            // From now on this node acts without quorum. The cluster's knowledge of it is stale, so
+            // it will rejoin with a new incarnation.
             self.be_somebody_new();
             effects.push(Effect::LeaseLost(until));
         }
     }
 
-    /// A leader that heard this life, and then nothing for long enough, counts it as lost, and what it ordered is on its way.
-    /// Where that arrives late it must not find the same life, granted its first lease meanwhile. No leader judges sooner than
-    /// this, counted from what it heard.
+    /// Ends an incarnation that has not obtained its first lease in time. A leader that saw it and
+    /// then heard nothing for long enough considers it lost, while its commands may still be in
+    /// transit. A delayed command must not reach the same incarnation after it has obtained a
+    /// lease. No leader declares a loss sooner than this timeout after the last heartbeat it
+    /// received.
     fn give_up_a_life_in_vain(&mut self, now: Mono) {
         let in_vain_ms = self.in_vain_ms();
         let long = |since: Mono| now.since(since) >= in_vain_ms;
@@ -598,7 +612,7 @@ impl Machine {
     fn be_somebody_new(&mut self) {
         self.unheeded_since = None;
         if self.promises {
-            // They were given to the life that is over.
+            // The promises belonged to the previous incarnation.
             self.asks.clear();
             self.promised.new_life();
         }
@@ -632,9 +646,10 @@ impl Machine {
         ));
     }
 
-    /// The number of a question that is asked now.
+    /// Allocates the sequence number for a heartbeat sent now.
     fn next_question(&mut self, now: Mono) -> u64 {
-        // Not below the milliseconds since boot, so that a later life of this machine's daemon asks with greater numbers.
+        // At least the milliseconds since boot, so that a later daemon on this machine uses higher
+        // numbers.
         let ask = self.next_ask.max(now.0);
         self.next_ask = ask + 1;
         self.asks.push_back((ask, now));
@@ -647,7 +662,7 @@ impl Machine {
         ask
     }
 
-    /// The leader's own lease, and its judgement of the others.
+    /// Updates the leader's own lease and the state of its peers.
     fn reign_over(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let Some(reign) = &mut self.reign else { return };
         let moment = majority_moment(&self.voters, &reign.followed, self.me, now);
@@ -659,7 +674,7 @@ impl Machine {
             effects.push(Effect::Majority(majority));
         }
         if !majority {
-            return; // Who has no majority judges nobody.
+            return; // A leader without a majority does not evaluate its peers.
         }
         if now >= self.lets_go_until && reign.myself != Some(self.incarnation) {
             reign.myself = Some(self.incarnation);
@@ -681,7 +696,7 @@ impl Machine {
             {
                 PeerState::Alive { incarnation }
             } else if silent <= patience {
-                continue; // Not heard yet in this term, and not silent for long enough either.
+                continue; // Not seen yet in this term, but not silent for long enough either.
             } else if now > stopped_by
                 && (now > reign.since.plus(self.timing.lease_ms) || seeded(Bug::NoWaitForOldLeases))
             {
@@ -699,7 +714,8 @@ impl Machine {
     }
 }
 
-/// How long a peer may be silent. A daemon that ended on a machine that is up gets the time of a restart.
+/// Returns a peer's suspicion timeout. A daemon that exited on a running machine gets time to
+/// restart.
 fn patience(timing: &Timing, hung_up: &BTreeMap<NodeId, Mono>, id: NodeId) -> u64 {
     if hung_up.contains_key(&id) {
         timing.lease_ms
@@ -708,7 +724,8 @@ fn patience(timing: &Timing, hung_up: &BTreeMap<NodeId, Mono>, id: NodeId) -> u6
     }
 }
 
-/// When a silent peer has stopped what it ran, or was reset by its watchdog, with a margin for clocks that drift.
+/// Returns when an unresponsive peer has stopped its resources or been reset by its watchdog,
+/// including the clock drift margin.
 fn stopped_by(timing: &Timing, peer: &Peer) -> Mono {
     if seeded(Bug::StopDeadlineForgotten) {
         return peer.lease_bound;
@@ -718,8 +735,8 @@ fn stopped_by(timing: &Timing, peer: &Peer) -> Mono {
         .plus(timing.drift_ms + timing.stop_deadline_ms.max(watchdog_ms))
 }
 
-/// The latest moment at which a majority of each set of voters is known to have followed this leader.
-/// `None` while it is not known of enough voters.
+/// Returns the latest time at which a majority of each voter set is known to have followed this
+/// leader, or `None` if too few voters are known to have done so.
 fn majority_moment(
     voters: &[BTreeSet<NodeId>],
     followed: &BTreeMap<NodeId, Mono>,

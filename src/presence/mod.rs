@@ -1,7 +1,13 @@
-//! Presence: who is there, and until when a node may run resources without hearing from a majority.
-//! Enters: who leads and who votes (from raft), renewals and grants from other nodes, the time.
-//! Leaves: `Effect::LeaseHeld` and `LeaseLost` for this node; on the leader what it knows of each peer.
-//! May touch: nothing in the machine; `shell` owns a thread, and `links` listeners and connections of its own.
+//! Failure detector and run leases: which nodes are alive, and until when a node may run resources
+//! without contact with a majority.
+//!
+//! Inputs: the Raft leader and voters, heartbeats and responses from other nodes, the time.
+//!
+//! Outputs: `Effect::LeaseHeld` and `LeaseLost` for this node; on the leader, the state of each
+//! peer.
+//!
+//! Side effects: none in the state machine; `shell` owns a thread, and `links` has its own
+//! listeners and connections.
 
 mod codec;
 mod datagrams;

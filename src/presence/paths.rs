@@ -1,4 +1,4 @@
-//! The paths over which this node asks: two connections to each address of each node that it asks.
+//! Outgoing heartbeat paths: two connections to each address of each destination node.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,15 +14,15 @@ use super::types::Event;
 use crate::clock::Mono;
 use crate::terms::NodeId;
 
-/// One of two connections to the same address. Where packets get lost, TCP waits longer and longer before it sends one
-/// again, and holds back all that comes after it. The second connection stands ready for that.
+/// One of two connections to the same address. Under packet loss, TCP backs off its retransmissions
+/// and blocks all later data. The second connection avoids that head-of-line blocking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Lane {
     First,
     Second,
 }
 
-/// Which lanes the next question takes: both where the one before has no answer yet.
+/// Selects the lanes for the next heartbeat: both if the previous one is unanswered.
 #[derive(Debug, Default)]
 struct Lanes {
     asked: u64,
@@ -30,7 +30,7 @@ struct Lanes {
 }
 
 impl Lanes {
-    /// Of how many questions one takes both lanes anyway, which keeps the second connection open.
+    /// One in this many heartbeats uses both lanes regardless, to keep the second connection open.
     const KEPT_WARM: u64 = 10;
 
     fn of_next_question(&mut self) -> &'static [Lane] {
@@ -48,16 +48,16 @@ impl Lanes {
     }
 }
 
-/// All connections on which this node asks.
+/// All outgoing heartbeat connections.
 pub(super) struct Paths {
     tls: Tls,
     patience: Duration,
     events: mpsc::Sender<Event>,
-    /// By address, by the certificate with which they were made, and by lane.
+    /// Keyed by node, address, certificate generation and lane.
     links: BTreeMap<(NodeId, SocketAddr, u64, Lane), links::Link>,
     lanes: BTreeMap<NodeId, Lanes>,
     round: u64,
-    /// When the newest certificate came.
+    /// When the newest certificate was installed.
     since: Mono,
 }
 
@@ -74,18 +74,18 @@ impl Paths {
         }
     }
 
-    /// A node answered.
+    /// Records a response from a node.
     pub(super) fn answered(&mut self, from: NodeId) {
         self.lanes.entry(from).or_default().answered();
     }
 
-    /// Asks a node at all its addresses.
+    /// Sends a heartbeat to all addresses of a node.
     pub(super) fn ask(&mut self, now: Mono, to: NodeId, known: Vec<SocketAddr>, asked: &Asked) {
         if (self.tls.round)() != self.round {
             (self.round, self.since) = ((self.tls.round)(), now);
         }
         let round = self.round;
-        // Until the new ones are there, the same is asked over the old ones, too.
+        // While the new connections are being established, heartbeats also use the old ones.
         let overlap = now.since(self.since) < OVERLAP_MS;
         self.links.retain(|(node, address, made, _), _| {
             let fits = *node != to || known.contains(address);
@@ -103,7 +103,7 @@ impl Paths {
                 if is_unanswered {
                     link.datagrams.send(asked);
                 }
-                // A link that is stuck drops questions: the next one says the same.
+                // A stalled link drops the heartbeat; the next one supersedes it.
                 let _ = link.stream.try_send(asked.clone());
             }
         }

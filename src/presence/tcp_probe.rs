@@ -1,6 +1,6 @@
-//! Is the machine there whose daemon hung up? A kernel closes the connections of a daemon that ended, and then refuses new
-//! ones: such a node gets the time of a restart. A machine that is switched off may close them, too, on its way down; then
-//! nothing answers any more.
+//! TCP probe that tells a daemon exit from a machine failure. When a daemon exits, its kernel
+//! closes its connections and refuses new ones; such a node gets time to restart. A machine that is
+//! shutting down may also close them, but then stops responding entirely.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,10 +15,11 @@ use super::timing::Timing;
 use super::types::Event;
 use crate::terms::NodeId;
 
-/// Attempts within one wait: TCP repeats its first packet only after a second.
+/// Connection attempts per wait. TCP itself retransmits a SYN only after a second.
 const ATTEMPTS: u32 = 3;
 
-/// Knocks for as long as a hang-up makes the leader patient, and reports a machine that is gone.
+/// Probes a node while its closed connection extends the suspicion timeout, and reports if the
+/// machine stops responding.
 pub(super) async fn watch(
     node: NodeId,
     addresses: Vec<SocketAddr>,
@@ -37,7 +38,7 @@ pub(super) async fn watch(
     }
 }
 
-/// Whether a kernel answers at one of these addresses, be it that nobody listens.
+/// Whether a kernel responds at one of these addresses, even if only to refuse the connection.
 async fn answers(addresses: &[SocketAddr], wait: Duration) -> bool {
     let attempt = |address: SocketAddr, number: u32| async move {
         sleep(wait / ATTEMPTS * number).await;
@@ -68,14 +69,14 @@ mod tests {
     const WAIT: Duration = Duration::from_millis(300);
 
     #[tokio::test]
-    async fn a_kernel_that_refuses_is_there_and_one_that_drops_packets_is_not() {
+    async fn refused_connection_counts_as_alive_and_dropped_packets_do_not() {
         let closed = {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
             listener.local_addr().expect("its address")
         };
         assert!(answers(&[closed], WAIT).await);
 
-        // A queue that is full: the kernel drops what comes, as a machine without power does.
+        // With a full accept queue the kernel drops packets, like a machine without power.
         let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
         let full = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None)
             .expect("a socket");

@@ -10,23 +10,24 @@
 
 use serde::{Deserialize, Serialize};
 
-/// All durations of presence, in milliseconds.
+/// The durations of the lease protocol and failure detector, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timing {
-    /// Between two renewals of a node.
+    /// The heartbeat interval.
     pub renew_ms: u64,
     /// Silence after which a peer is suspected.
     pub suspect_ms: u64,
     /// Length of the short lease, and the minimum length of a run lease.
     pub lease_ms: u64,
-    /// What the leader adds to a lease before it calls it run out: clocks drift, threads wake late.
+    /// Margin that the leader adds before it considers a lease expired, for clock drift and late
+    /// thread wake-ups.
     pub drift_ms: u64,
-    /// After its lease ran out, a node has this long to stop resources that have no stop budget.
+    /// Time after lease expiry in which a node must stop resources that have no stop budget.
     pub stop_deadline_ms: u64,
 }
 
 impl Timing {
-    /// For machines that are idle and near each other.
+    /// For lightly loaded nodes on a low-latency network.
     pub const FAST: Self = Self {
         renew_ms: 50,
         suspect_ms: 200,
@@ -44,7 +45,7 @@ impl Timing {
         stop_deadline_ms: 500,
     };
 
-    /// For nodes with tens of milliseconds between them.
+    /// For nodes with tens of milliseconds of latency between them.
     pub const WAN: Self = Self {
         renew_ms: 500,
         suspect_ms: 2_500,
@@ -59,7 +60,7 @@ impl Timing {
         self.lease_ms.max(outlasting)
     }
 
-    /// The profile of this name: `fast`, `normal` or `wan`.
+    /// Returns the profile with this name: `fast`, `normal` or `wan`.
     pub fn profile(name: &str) -> Option<Self> {
         match name {
             "fast" => Some(Self::FAST),

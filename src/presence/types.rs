@@ -1,4 +1,4 @@
-//! The words of presence.
+//! Messages, events and effects of the lease protocol and failure detector.
 
 use std::collections::BTreeSet;
 
@@ -8,63 +8,66 @@ use super::quorum_lease::{Note, Roll};
 use crate::clock::Mono;
 use crate::terms::{NodeId, Pledge, Term};
 
-/// What a node asks of the leader: let me run on.
+/// A heartbeat that requests a lease from the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Renewal {
-    /// The newest term this node has seen, a vote included.
+    /// The newest term that the sender has seen, including in votes.
     pub term: Term,
-    /// Who asks.
+    /// The sender.
     pub node: NodeId,
-    /// Drawn at random when the daemon starts, and again after it acted alone: what was known of it
-    /// before no longer holds.
+    /// Chosen at random when the daemon starts, and changed when it loses its lease. A change
+    /// invalidates what was known about the node.
     pub incarnation: u64,
-    /// Number of this question.
+    /// Sequence number of this request.
     pub ask: u64,
-    /// The newest grant this node holds of this term: proof to the leader that it was heard.
+    /// The newest grant received in this term, which proves to the leader that its responses
+    /// arrive.
     pub echo: Option<u64>,
-    /// What the node will do when the lease that it asks for runs out; unknown of older versions.
+    /// The sender's policy for when the requested lease expires. Older versions do not send it.
     #[serde(default)]
     pub pledge: Option<Pledge>,
 }
 
-/// What the leader answers.
+/// The leader's response to a renewal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     /// Term of the leader.
     pub term: Term,
-    /// The question that this answers.
+    /// Sequence number of the request.
     pub ask: u64,
-    /// Number of this answer within the term.
+    /// Sequence number of this response within the term.
     pub grant: u64,
-    /// The lease, counted by the asker from the moment it asked; 0 when the leader has no majority, or does not know whether
-    /// its answers arrive.
+    /// The lease length, measured from when the request was sent. It is 0 if the leader has no
+    /// majority or does not know whether its responses arrive.
     pub valid_ms: u64,
 }
 
-/// What a node asks of every voter, where the voters promise by themselves: let me run on.
+/// A heartbeat that requests a lease promise. With quorum leases it is sent to every voter.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Question {
-    /// Who asks.
+    /// The sender.
     pub node: NodeId,
-    /// Its life, as in a [`Renewal`].
+    /// The sender's incarnation, as in a [`Renewal`].
     pub life: u64,
-    /// Number of this question. All voters are asked the same one.
+    /// Sequence number of this heartbeat, the same for all voters.
     pub number: u64,
-    /// The newest question to which this voter's answer has arrived: proof that it was heard. 0 before there is one.
+    /// The newest heartbeat whose response from this voter has arrived, or 0 if none. It proves
+    /// that the voter's responses arrive.
     pub heard: u64,
-    /// The newest term that it has seen.
+    /// The newest term that the sender has seen.
     pub term: Term,
-    /// By which list of voters it counts.
+    /// The voter configuration that the sender uses.
     pub roll: Roll,
-    /// How long a promise it wants.
+    /// The requested promise length.
     pub wanted_ms: u64,
-    /// What it does without a lease.
+    /// The sender's lease-expiry policy and timing.
     pub word: Word,
-    /// From who leads: whom it does not hear, and who is to be promised nothing.
+    /// From the leader: unresponsive nodes that the voter must refuse.
     pub doubts: Vec<NodeId>,
-    /// From who leads: lives that are proven to be dead.
+    /// From the leader: incarnations that are proven dead.
     pub dead: Vec<(NodeId, u64)>,
-    /// From the leader: nodes to refuse if the voter has not heard them for so many milliseconds either.
+    /// From the leader: nodes to refuse if they have been unresponsive to the voter too for this
+    /// many milliseconds.
     pub suspects: Vec<(NodeId, u64)>,
 }
 
@@ -77,7 +80,8 @@ pub struct Startup {
     pub resumed: bool,
 }
 
-/// The leader's proof that a node has gone without a lease. Both moments include clock drift.
+/// The leader's proof that a node has gone without a lease. Both times include the clock drift
+/// margin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lapse {
     /// The node.
@@ -90,14 +94,14 @@ pub struct Lapse {
     pub valid_until: Mono,
 }
 
-/// What becomes of a node without a lease, as it said itself.
+/// A node's self-reported lease-expiry policy and timing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Word {
-    /// Whether it lets go, and its watchdog; none while it does not know yet.
+    /// Whether the node stops its resources, and its watchdog timeout; `None` until the node knows.
     pub pledge: Option<Pledge>,
-    /// By how much its clock may drift, and its threads wake late.
+    /// Its margin for clock drift and late thread wake-ups.
     pub drift_ms: u64,
-    /// Within this time it has stopped what it ran.
+    /// Its stop deadline.
     pub stop_ms: u64,
     /// Silence after which it is suspected, given its heartbeat interval.
     pub suspect_ms: u64,
@@ -107,94 +111,102 @@ pub struct Word {
     pub startup: Startup,
 }
 
-/// What a voter answers.
+/// A voter's response to a heartbeat.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Answer {
-    /// The question.
+    /// Sequence number of the heartbeat.
     pub number: u64,
     /// The newest term that the voter has seen.
     pub term: Term,
-    /// For so long, from the question on, it supports nobody who takes over from this life of the node; 0: it promises nothing.
+    /// For this long after the heartbeat, the voter supports no takeover from this incarnation. 0
+    /// means no promise.
     pub promise_ms: u64,
-    /// This life is proven to be dead: whatever it still runs is to be stopped.
+    /// Whether this incarnation is proven dead and must stop all its resources.
     pub is_over: bool,
-    /// What became of those whom the asker doubts.
+    /// The refusals that the leader requested and the voter made.
     pub refusals: Vec<Refusal>,
-    /// The list of voters that the voter counts by.
+    /// The voter configuration that the voter uses.
     pub roll: Roll,
-    /// That list, if it is newer than the one in the question.
+    /// The voter sets of that configuration, if it is newer than the one in the heartbeat.
     pub voters: Vec<BTreeSet<NodeId>>,
 }
 
-/// A voter promises a node nothing for a while.
+/// A voter's commitment to promise a node nothing for a while.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// Which.
+    /// The refused node.
     pub node: NodeId,
-    /// In how many milliseconds its last promise to the node ends; negative when it has ended.
+    /// Milliseconds until the voter's last promise to the node ends; negative if it has ended.
     pub ends_in_ms: i64,
-    /// What the node said to this voter last, and how many milliseconds ago.
+    /// The policy that the node last reported to this voter, and its age in milliseconds.
     pub said: Option<(Word, u64)>,
-    /// Milliseconds since the voter last promised the node anything; older releases do not say.
+    /// Milliseconds since the voter's last promise to the node. Older releases do not send it.
     pub renewed_ago_ms: Option<u64>,
 }
 
-/// What happened.
+/// An input to the lease state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// Raft says who leads, and who votes.
+    /// The Raft leader or membership changed.
     Leadership {
-        /// Newest term known.
+        /// The newest known term.
         term: Term,
-        /// Its leader, when known.
+        /// The leader of that term, if known.
         leader: Option<NodeId>,
-        /// Whose majorities count: one set, or two while members change, and then both.
+        /// The voter sets: one, or two during joint consensus, when a majority of each is required.
         voters: Vec<BTreeSet<NodeId>>,
         /// Every node of the cluster.
         members: BTreeSet<NodeId>,
     },
-    /// The level of the cluster's language, when it is known and when it was raised: from 2 on the voters promise leases by
-    /// themselves. Whoever leads is told before it writes anything under the new level.
+    /// The cluster level, sent once known and whenever it is raised. Quorum leases are used from
+    /// level 2 on. The leader gets this event before it writes anything at the new level.
     Level(u32),
-    /// Which list of voters the last [`Event::Leadership`] brought. It is told after that, never before.
+    /// Identifies the voter configuration of the last [`Event::Leadership`]. Always sent after that
+    /// event.
     Roll(Roll),
-    /// The newest list of voters in this node's log, told before its entry is acknowledged to who leads, as with a new term:
-    /// from now on this voter promises nothing to nodes that know only older ones.
+    /// The newest voter configuration in this node's log. As with a new term, it is sent before the
+    /// entry is acknowledged to the leader. From now on this voter promises nothing to nodes that
+    /// know only older configurations.
     RollSeen(Roll),
     /// The last [`Effect::Note`] is on disk.
     Noted,
-    /// Whether a fence device proves the loss of this node. Then its leases may be long, for nobody waits for their end.
+    /// Whether a fence device can prove the loss of this node. If so, its leases may be long,
+    /// because recovery does not wait for them to expire.
     Fenced(bool),
-    /// A node asked this voter.
+    /// This voter received a heartbeat.
     Question(Question),
-    /// A voter answered us.
+    /// A voter responded to this node's heartbeat.
     Answer {
-        /// Who answered.
+        /// The voter.
         from: NodeId,
-        /// The answer.
+        /// The response.
         answer: Answer,
     },
-    /// This node saw a newer term (it voted, perhaps): the older leader gets no more renewals.
+    /// This node saw a newer term, for example in a vote request. It stops sending renewals to the
+    /// previous leader.
     TermSeen(Term),
-    /// A node asked us.
+    /// This node received a renewal request.
     Renewal(Renewal),
-    /// The leader answered us.
+    /// The leader responded to a renewal request.
     Grant {
-        /// Who answered.
+        /// The leader.
         from: NodeId,
-        /// The answer.
+        /// The response.
         grant: Grant,
     },
-    /// A node's end of a connection was closed by its kernel: its daemon ended, but the machine is up.
-    /// Its guard stops what it ran when its lease ends, unless a new daemon is there by then. Said of one connection while
-    /// another one lives, it only makes us patient until the node speaks again.
+    /// A peer's kernel closed a connection: its daemon exited, but its machine is up. Its guard
+    /// stops its resources when the lease expires, unless a new daemon is running by then. If
+    /// another connection is still alive, this only extends the suspicion timeout until the next
+    /// heartbeat.
     HungUp(NodeId),
-    /// Nothing answers any more where a node hung up, not even its kernel: it is the machine that is gone.
+    /// After a closed connection, the peer's kernel no longer responds to TCP probes: the machine
+    /// itself is down.
     Gone(NodeId),
-    /// On the leader: this life of a node was fenced. It gets no lease any more, whatever it says: should the fencing have
-    /// lied, the node stops by itself and comes back as somebody new. So does the leader, if it is about its own life.
+    /// On the leader: this incarnation of a node was fenced and gets no further lease, whatever it
+    /// sends. If the fencing reported a false success, the node stops its resources and rejoins
+    /// with a new incarnation. The leader does the same if the incarnation is its own.
     Condemned(NodeId, u64),
-    /// What this node will do when its lease runs out, from now on.
+    /// Sets this node's lease-expiry policy.
     Pledge(Pledge),
     /// How this daemon started. Sent before the first [`Event::Leadership`].
     Startup(Startup),
@@ -204,33 +216,34 @@ pub enum Event {
     ShortLeases(BTreeSet<NodeId>),
     /// On the leader: a fence device reports this node as off, so the loss timeout need not pass.
     PoweredOff(NodeId),
-    /// Nothing but time.
+    /// A timer expired.
     Tick,
 }
 
-/// What the shell must do or pass on.
+/// An output for the driver to perform or forward.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Ask the leader.
+    /// Send a renewal request to the leader.
     Ask(NodeId, Renewal),
-    /// Answer a node.
+    /// Respond to a renewal request.
     Answer(NodeId, Grant),
-    /// Ask a voter.
+    /// Send a heartbeat to a voter.
     Question(NodeId, Question),
-    /// Answer a node that asked this voter.
+    /// Respond to a heartbeat.
     Reply(NodeId, Answer),
-    /// Have this on disk in place of the note before, and say so ([`Event::Noted`]); the next one comes after that. A daemon
-    /// that starts begins with it.
+    /// Replace the note on disk and confirm with [`Event::Noted`]; no other note is emitted before
+    /// that. The next daemon reads it at startup.
     Note(Note),
-    /// This node may run resources until then, and later if renewed; in this incarnation.
+    /// This node may run resources in this incarnation until the given time, or longer if the lease
+    /// is renewed.
     LeaseHeld(Mono, u64),
-    /// The lease ran out at this moment: act on `no-quorum-policy`. The node has a new incarnation.
+    /// The lease expired at this time: apply `no-quorum-policy`. The node has a new incarnation.
     LeaseLost(Mono),
-    /// On the leader: what is known of a node changed; itself included, which is always alive.
+    /// On the leader: a node's state changed. The leader also reports itself, always as alive.
     Peer(NodeId, PeerState),
-    /// On the leader: what a node, itself included, does when its lease runs out.
+    /// On the leader: the lease-expiry policy of a node, which may be the leader itself.
     Pledged(NodeId, Pledge),
-    /// On the leader: a majority is heard, or no longer.
+    /// On the leader: contact with a majority was gained or lost.
     Majority(bool),
     /// On the leader: how a node's incarnation began. Precedes the [`Effect::Peer`] that reports it alive.
     Startup(NodeId, Startup),
@@ -238,55 +251,57 @@ pub enum Effect {
     ShortLeaseLapsed,
 }
 
-/// What the leader knows of a node.
+/// A node's state according to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerState {
-    /// It renews.
+    /// It sends heartbeats.
     Alive {
-        /// Changes when the daemon there was started anew or acted alone.
+        /// Changes when the node's daemon restarts or loses its lease.
         incarnation: u64,
     },
     /// It has missed a few heartbeats. Only reversible actions may follow.
     Suspect {
-        /// False for a node that this daemon has never heard.
+        /// False if this daemon has never seen the node.
         heard: bool,
     },
-    /// Silent for the loss timeout, and refused by a majority. It may be fenced, and may still run its resources.
+    /// Unresponsive for the loss timeout, and refused by a majority. It may be fenced, and may
+    /// still run its resources.
     Lost {
-        /// False for a node that this daemon has never heard: it is late rather than lost.
+        /// False if this daemon has never seen the node, which may just be starting late.
         heard: bool,
     },
-    /// Its lease and its stop deadline have passed: it has stopped by itself.
+    /// Its lease and its stop deadline have passed: it has stopped its resources.
     Expired,
 }
 
-/// A picture of presence for status and metrics.
+/// A snapshot of lease and peer state, for status and metrics.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
-    /// This node may run resources now.
+    /// Whether this node may run resources now.
     pub held: bool,
-    /// The present life of this node: another one after a restart of its daemon, and after it acted alone.
+    /// This node's incarnation, which changes when its daemon restarts or loses its lease.
     pub incarnation: u64,
-    /// Until when, unless it is renewed.
+    /// When the lease expires unless renewed.
     pub until: Mono,
-    /// The last moment at which this node certainly spoke to a majority that went with it.
+    /// The last time at which a majority is known to have heard and supported this node.
     #[serde(default)]
     pub heard: Mono,
-    /// The lease was granted to a node that said it would not let go: only then may it go on without one.
+    /// Whether the lease was granted with the knowledge that this node keeps its resources running
+    /// after expiry. Only then may it do so.
     pub may_keep: bool,
-    /// Milliseconds left of the lease when this picture was made.
+    /// Milliseconds left of the lease at the time of the snapshot.
     pub left_ms: u64,
-    /// Times that less than a third of the lease was left when it was renewed.
+    /// Number of renewals at which less than a third of the lease was left.
     pub near_misses: u64,
     /// Longest pause of the presence thread, in milliseconds.
     pub longest_pause_ms: u64,
-    /// On the leader: each peer, its state, and how long ago it was heard.
+    /// On the leader: each peer, its state, and the time since its last heartbeat.
     pub peers: Vec<(NodeId, PeerState, u64)>,
-    /// On the leader: what nodes do without a lease, this one included.
+    /// On the leader: the lease-expiry policies of all nodes, including this one.
     pub pledges: Vec<(NodeId, Pledge)>,
     /// When the last lease of each other node ends, as far as this voter knows.
     pub lease_ends: Vec<(NodeId, Mono)>,
-    /// No lease in the cluster lasts longer.
+    /// Maximum lease length in the cluster.
     pub longest_lease_ms: u64,
     /// On the leader: how the incarnations of all nodes began, this one included.
     #[serde(default)]
@@ -294,7 +309,7 @@ pub struct View {
     /// On the leader: nodes that a majority refuses.
     #[serde(default)]
     pub lapses: Vec<Lapse>,
-    /// Nodes that this voter has heard before and suspects now.
+    /// Nodes that this voter has seen before and now suspects.
     #[serde(default)]
     pub unheard: Vec<NodeId>,
 }

@@ -1,8 +1,8 @@
-//! The leader's failure detector: when a peer is suspect, lost, or past its lease.
+//! The leader's failure detector: decides when a peer is suspect, lost, or past its lease.
 //!
-//! Suspicion is the leader's own opinion and permits only reversible actions. A loss needs the
-//! loss timeout, counted while the leader itself hears a majority, and a majority of voters that
-//! do not hear the node either and refuse it a lease.
+//! Suspicion is the leader's own opinion and permits only reversible actions. A loss requires the
+//! loss timeout, counted while the leader itself hears a majority, and a majority of voters that do
+//! not hear the node either and refuse it a lease.
 
 use super::voter_leases::Lead;
 use super::*;
@@ -24,7 +24,8 @@ fn is_silent(state: PeerState) -> bool {
 }
 
 impl Machine {
-    /// The leader's part of a heartbeat: silent nodes to refuse, and fenced incarnations.
+    /// Returns the leader's part of a heartbeat: unresponsive nodes to refuse, and fenced
+    /// incarnations.
     pub(super) fn accusations(&self) -> Question {
         let Some(lead) = self.promised.lead.as_ref().filter(|lead| lead.majority) else {
             return Question::default();
@@ -42,7 +43,7 @@ impl Machine {
         }
     }
 
-    /// Judges all peers while this node leads.
+    /// Evaluates all peers while this node is the leader.
     pub(super) fn lead(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if self.leader != Some(self.me) {
             self.promised.lead = None;
@@ -55,7 +56,8 @@ impl Machine {
         let votes = |id: &NodeId| self.voters.iter().any(|set| set.contains(id));
         lead.followed.retain(|id, _| votes(id));
         let moment = majority_moment(&self.voters, &lead.followed, self.me, now);
-        // Nodes send heartbeats to voters only, so a leader that has lost its vote hears nobody.
+        // Nodes send heartbeats to voters only, so a leader that is no longer a voter receives
+        // none.
         let majority =
             votes(&self.me) && moment.is_some_and(|moment| moment.plus(self.timing.lease_ms) > now);
         if majority != lead.majority {
@@ -107,7 +109,7 @@ impl Machine {
                 lead.told.insert(id, state);
                 effects.push(Effect::Peer(id, state));
             }
-            // A node that joined below cluster level 2 says how it began only later.
+            // A node that joined below cluster level 2 reports its startup information only later.
             let is_alive = matches!(state, Some(PeerState::Alive { .. }));
             if is_alive && lead.startups.insert(id, startup).unwrap_or_default() != startup {
                 effects.push(Effect::Startup(id, startup));
@@ -119,7 +121,8 @@ impl Machine {
         }
     }
 
-    /// Whatever follows from a loss relies on the node getting no new lease, so a majority has to refuse it first.
+    /// Recovery relies on the lost node getting no new lease, so a loss is reported only once a
+    /// majority refuses the node.
     fn confirmed(
         &self,
         now: Mono,
@@ -137,7 +140,8 @@ impl Machine {
         }
     }
 
-    /// Whether the voters are to refuse a node, and how long it must have been silent to them.
+    /// Returns whether the voters should refuse a node, as the minimum time for which it must have
+    /// been silent to them.
     fn refusal_wanted(
         &self,
         now: Mono,
@@ -212,7 +216,8 @@ impl Machine {
         })
     }
 
-    /// Silence counts from the last heartbeat, or from when this node could last not have heard one.
+    /// Silence counts from the last heartbeat, or from when this node last had no contact with a
+    /// majority, whichever is later.
     fn silent_since(&self, id: NodeId, lead: &Lead) -> Mono {
         let heard = self.promised.heard(id, lead.since);
         heard.max(self.promised.deaf_until)
@@ -237,14 +242,15 @@ impl Machine {
         self.loss_ms.max(said.map_or(0, |(word, _)| word.loss_ms))
     }
 
-    /// Silence after which a node is suspected. A daemon that ended on a machine that is up gets the time of a restart.
+    /// Returns a peer's suspicion timeout. A daemon that exited on a running machine gets time to
+    /// restart.
     fn patience_with(&self, id: NodeId) -> u64 {
         let ear = self.promised.ears.get(&id);
         let suspect_ms = ear.map_or(0, |ear| ear.suspect_ms(&self.timing));
         suspect_ms.max(patience(&self.timing, &self.hung_up, id))
     }
 
-    /// Nodes that this voter has heard before and does not hear now.
+    /// Returns the nodes that this voter has seen before and that are now unresponsive.
     pub(super) fn unheard(&self, now: Mono) -> Vec<NodeId> {
         let is_unheard = |id: &NodeId| {
             let heard = self.promised.ears.get(id).and_then(|ear| ear.heard);
@@ -284,8 +290,9 @@ impl Machine {
             .collect()
     }
 
-    /// When the last lease of each other node ends. That is certain for one that a majority refuses. For the others this
-    /// voter's own promise tells it: all voters answered the same heartbeats, and hear of a refusal in time.
+    /// Returns when the last lease of each other node ends. This is proven for a node that a
+    /// majority refuses. For the others it is derived from this voter's own promise, since all
+    /// voters answered the same heartbeats and learn of a refusal in time.
     pub(super) fn lease_ends(&self, now: Mono) -> Vec<(NodeId, Mono)> {
         if !self.promises {
             return Vec::new();
@@ -309,7 +316,7 @@ impl Machine {
         Some(stopped.max(ear.gives_up_at(&self.timing)))
     }
 
-    /// When time alone changes this leader's opinion of a peer.
+    /// Returns the next time at which a timeout changes the state of a peer.
     pub(super) fn next_judgement(&self, now: Mono) -> Mono {
         let never = Mono(u64::MAX);
         let Some(lead) = self.promised.lead.as_ref().filter(|lead| lead.majority) else {
@@ -324,7 +331,7 @@ impl Machine {
                 let moments = self.short_lease_lapses(id, lead).into_iter().chain([lost]);
                 moments.filter(|at| *at > now).min()
             }
-            // It is to be refused first, and the voters' answers wake this node.
+            // The peer must be refused first, and the voters' responses wake this node.
             Some(PeerState::Alive { .. }) | None if lead.doubted.contains_key(&id) => None,
             Some(PeerState::Alive { .. }) | None => Some(self.suspect_at(id, lead).plus(1)),
         });

@@ -1,4 +1,4 @@
-//! A handful of machines on one simulated clock, with cuts between them.
+//! Tests that run several state machines on one simulated clock, with network partitions.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ mod thresholds;
 
 const T: Timing = Timing::NORMAL;
 
-/// Three (or so) nodes, messages delivered one millisecond later, cuts by pair.
+/// A few nodes whose messages take one millisecond, with links that can be cut per pair.
 struct World {
     now: Mono,
     nodes: Vec<Machine>,
@@ -19,7 +19,7 @@ struct World {
     stopped: BTreeSet<u32>,
     wire: Vec<(Mono, u32, u32, Event)>,
     log: Vec<(Mono, u32, Effect)>,
-    /// What each node has on its disk.
+    /// Each node's note on disk.
     notes: BTreeMap<u32, Note>,
 }
 
@@ -124,7 +124,7 @@ impl World {
         self.nodes[id as usize - 1].held
     }
 
-    /// The lives in which the first node was told that this one is there, one after the other.
+    /// Returns the incarnations of a node that node 1 reported as alive, in order.
     fn lives_heard(&self, id: u32) -> Vec<u64> {
         let of = |effect: &Effect| match effect {
             Effect::Peer(node, PeerState::Alive { incarnation }) if node.0 == id => {
@@ -146,7 +146,7 @@ impl World {
 }
 
 #[test]
-fn all_hold_a_lease_soon_after_the_election() {
+fn all_nodes_hold_a_lease_soon_after_election() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(20);
@@ -161,7 +161,7 @@ fn all_hold_a_lease_soon_after_the_election() {
 }
 
 #[test]
-fn a_single_node_holds_its_own() {
+fn single_node_holds_its_own_lease() {
     let mut w = World::new(1);
     w.elect(1, 1, &[1]);
     w.run(5);
@@ -169,7 +169,7 @@ fn a_single_node_holds_its_own() {
 }
 
 #[test]
-fn a_cut_node_is_suspected_and_stops_before_it_is_called_expired() {
+fn partitioned_node_stops_before_it_is_declared_expired() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(1000);
@@ -200,7 +200,7 @@ fn a_cut_node_is_suspected_and_stops_before_it_is_called_expired() {
 }
 
 #[test]
-fn a_leader_cut_off_loses_its_lease_before_the_next_one_may_recover() {
+fn partitioned_leader_loses_its_lease_before_successor_may_recover() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(1000);
@@ -226,7 +226,7 @@ fn a_leader_cut_off_loses_its_lease_before_the_next_one_may_recover() {
         .when(2, &Effect::Peer(NodeId(1), PeerState::Expired))
         .expect("expired");
     assert!(lost.plus(T.stop_deadline_ms) < expired);
-    // An ordinary change of leader costs nobody its lease.
+    // An ordinary leader change costs no other node its lease.
     assert!(
         !w.log
             .iter()
@@ -261,7 +261,7 @@ fn a_leader_without_majority_grants_nothing_beyond_its_own_lease() {
 }
 
 #[test]
-fn a_leader_that_slept_suspects_nobody_when_it_wakes() {
+fn paused_leader_suspects_no_peer_on_resume() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(1000);
@@ -280,7 +280,7 @@ fn a_leader_that_slept_suspects_nobody_when_it_wakes() {
 }
 
 #[test]
-fn a_leader_that_slept_takes_nobody_for_alive_who_was_lost() {
+fn paused_leader_does_not_revive_lost_peer() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(1000);
@@ -294,7 +294,7 @@ fn a_leader_that_slept_takes_nobody_for_alive_who_was_lost() {
 }
 
 #[test]
-fn a_voter_that_voted_anew_renews_nothing_with_the_old_leader() {
+fn voter_in_newer_term_stops_renewing_with_old_leader() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(1000);
@@ -310,7 +310,7 @@ fn a_voter_that_voted_anew_renews_nothing_with_the_old_leader() {
 }
 
 #[test]
-fn a_node_that_acted_alone_comes_back_as_somebody_new() {
+fn node_that_lost_its_lease_rejoins_with_new_incarnation() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(500);
@@ -324,7 +324,7 @@ fn a_node_that_acted_alone_comes_back_as_somebody_new() {
 }
 
 #[test]
-fn a_node_that_hears_nothing_counts_as_silent_whatever_it_says() {
+fn node_that_cannot_receive_counts_as_unresponsive() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(500);
@@ -346,12 +346,12 @@ fn a_node_that_hears_nothing_counts_as_silent_whatever_it_says() {
 }
 
 #[test]
-fn a_life_that_counts_as_lost_before_its_first_lease_is_over() {
+fn incarnation_lost_before_its_first_lease_ends() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2]);
     w.run(2000);
     w.elect(1, 1, &[3]);
-    w.run(3); // both have heard each other; the lease is still on its way
+    w.run(3); // both nodes have heard each other; the grant is still in transit
     w.stopped.insert(3);
     w.run(3000);
     let lost = Effect::Peer(NodeId(3), PeerState::Expired);
@@ -363,7 +363,7 @@ fn a_life_that_counts_as_lost_before_its_first_lease_is_over() {
 }
 
 #[test]
-fn a_life_that_nobody_grants_anything_makes_room_for_another_one() {
+fn incarnation_without_any_grant_is_replaced() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2]);
     w.run(500);
@@ -377,7 +377,7 @@ fn a_life_that_nobody_grants_anything_makes_room_for_another_one() {
 }
 
 #[test]
-fn a_node_never_heard_is_late_rather_than_lost() {
+fn node_never_seen_is_reported_as_unheard() {
     let mut w = World::new(3);
     w.stopped.insert(3);
     w.elect(1, 1, &[1, 2]);
@@ -392,7 +392,7 @@ fn a_node_never_heard_is_late_rather_than_lost() {
 }
 
 #[test]
-fn a_fenced_node_that_lives_gets_no_lease_and_stops_by_itself() {
+fn fenced_node_that_survives_gets_no_lease_and_stops() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(500);
@@ -414,7 +414,7 @@ fn a_fenced_node_that_lives_gets_no_lease_and_stops_by_itself() {
 }
 
 #[test]
-fn a_new_life_is_not_condemned_for_the_old_one() {
+fn fencing_old_incarnation_does_not_affect_new_one() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(500);
@@ -424,7 +424,7 @@ fn a_new_life_is_not_condemned_for_the_old_one() {
 }
 
 #[test]
-fn a_leader_that_counts_as_dead_lets_go_and_comes_back_as_somebody_new() {
+fn leader_declared_dead_drops_its_lease_and_changes_incarnation() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(500);
@@ -446,7 +446,7 @@ fn a_leader_that_counts_as_dead_lets_go_and_comes_back_as_somebody_new() {
 }
 
 #[test]
-fn a_daemon_that_ended_on_a_machine_that_is_up_gets_the_time_of_a_restart() {
+fn daemon_exit_on_running_machine_gets_time_to_restart() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(500);
@@ -463,7 +463,7 @@ fn a_daemon_that_ended_on_a_machine_that_is_up_gets_the_time_of_a_restart() {
 }
 
 #[test]
-fn a_machine_that_is_gone_is_suspected_however_it_went() {
+fn unreachable_machine_is_suspected_despite_closed_connection() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(500);
@@ -477,11 +477,12 @@ fn a_machine_that_is_gone_is_suspected_however_it_went() {
 }
 
 #[test]
-fn a_deposed_leader_that_lives_has_the_patience_of_a_follower() {
+fn live_deposed_leader_gets_full_suspicion_timeout() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(1000);
-    // Its raft is late, and it takes two elections to find another one; its leases were answered all the time.
+    // Its Raft task is slow and electing a successor takes two rounds, but it answered renewals
+    // throughout.
     for term in [2, 3] {
         for id in [2, 3] {
             w.step(id, Event::TermSeen(Term(term)));
@@ -497,7 +498,7 @@ fn a_deposed_leader_that_lives_has_the_patience_of_a_follower() {
 }
 
 #[test]
-fn a_node_that_slept_blames_nobody_for_the_silence() {
+fn local_pause_does_not_count_as_peer_silence() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(1000);
@@ -511,7 +512,7 @@ fn a_node_that_slept_blames_nobody_for_the_silence() {
 }
 
 #[test]
-fn a_leader_that_raft_does_not_hear_for_a_moment_is_asked_all_the_same() {
+fn renewals_continue_while_raft_briefly_loses_leader() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(500);
@@ -532,7 +533,7 @@ fn a_leader_that_raft_does_not_hear_for_a_moment_is_asked_all_the_same() {
 }
 
 #[test]
-fn a_node_that_promised_to_let_go_may_go_on_only_under_a_lease_that_allows_it() {
+fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
     let keeps = |lets_go| {
         Event::Pledge(Pledge {
             lets_go,
@@ -558,12 +559,13 @@ fn a_node_that_promised_to_let_go_may_go_on_only_under_a_lease_that_allows_it() 
     assert!(w.when(1, &pledged(false)).is_some(), "{:?}", w.log);
     let may_keep = |w: &World| w.nodes[2].view(w.now).may_keep;
     assert!(may_keep(&w));
-    // Whether the leader has heard this, the node cannot know: from now on it is bound.
+    // The node cannot know whether the leader received this promise, so it is bound by it from now
+    // on.
     w.isolate(3);
     w.step(3, keeps(true));
     w.run(300);
     assert!(!may_keep(&w));
-    // What it learns later changes nothing before the leader has granted a lease on it.
+    // A later policy change has no effect until the leader grants a lease under it.
     w.step(3, keeps(false));
     w.run(3_000);
     assert!(!may_keep(&w) && !w.held(3));
@@ -574,7 +576,7 @@ fn a_node_that_promised_to_let_go_may_go_on_only_under_a_lease_that_allows_it() 
 }
 
 #[test]
-fn a_node_with_a_watchdog_counts_as_stopped_when_that_has_reset_it() {
+fn node_with_watchdog_expires_after_watchdog_timeout() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     let watchdog_ms = 5_000;
@@ -604,7 +606,7 @@ fn a_node_with_a_watchdog_counts_as_stopped_when_that_has_reset_it() {
     assert!(expired.since(reset) < 500);
 }
 
-/// A leader that heard node 2, and what it did about it.
+/// Delivers a renewal from node 2 to the leader and returns the effects.
 fn heard(leader: &mut Machine, now: Mono, renewal: &Renewal) -> Vec<Effect> {
     let mut effects = Vec::new();
     leader.step(now, Event::Renewal(renewal.clone()), &mut effects);
@@ -622,7 +624,8 @@ fn asked(incarnation: u64, ask: u64) -> Renewal {
     }
 }
 
-/// The leader of two, with a majority because the other one echoes, and the newest grant that it gave.
+/// Returns the leader of two nodes, which has a majority through its peer's echo, and its newest
+/// grant.
 fn leader_of_two(now: Mono) -> (Machine, u64) {
     let mut leader = Machine::new(NodeId(1), 100, T);
     let all: BTreeSet<NodeId> = [1, 2].map(NodeId).into();
@@ -651,7 +654,7 @@ fn granted(effects: &[Effect]) -> Option<Grant> {
 }
 
 #[test]
-fn a_question_that_comes_over_two_paths_is_answered_once() {
+fn duplicate_request_is_answered_once() {
     let now = Mono(20_000);
     let (mut leader, _) = leader_of_two(now);
     let before = leader.view(now.plus(2));
@@ -665,13 +668,13 @@ fn a_question_that_comes_over_two_paths_is_answered_once() {
 }
 
 #[test]
-fn a_late_copy_of_a_question_is_no_sign_of_life() {
+fn delayed_duplicate_request_is_no_sign_of_life() {
     let now = Mono(20_000);
     let (mut leader, _) = leader_of_two(now);
     let mut effects = Vec::new();
     for ms in 1..=T.suspect_ms + 10 {
         let at = now.plus(1 + ms);
-        // What the node asked last comes again and again, as from a path on which it was held up.
+        // The node's last request keeps arriving, as if delayed on another path.
         effects.extend(heard(&mut leader, at, &asked(7, 5_001)));
     }
     let suspect = Effect::Peer(NodeId(2), PeerState::Lost { heard: true });
@@ -680,7 +683,7 @@ fn a_late_copy_of_a_question_is_no_sign_of_life() {
 }
 
 #[test]
-fn a_late_copy_from_an_earlier_life_brings_nothing_back() {
+fn delayed_request_of_earlier_incarnation_is_ignored() {
     let now = Mono(20_000);
     let (mut leader, _) = leader_of_two(now);
     let holds_on = Renewal {
@@ -718,7 +721,8 @@ fn a_late_copy_from_an_earlier_life_brings_nothing_back() {
     assert_eq!(view.peers[0].1, PeerState::Alive { incarnation: 8 });
     assert!(view.pledges.iter().all(|(_, pledge)| !pledge.lets_go));
 
-    // A machine that was started anew counts from little again, and is not heard before it was missed.
+    // After a reboot the sequence numbers start low again, and are accepted only after the
+    // suspicion timeout.
     let booted = asked(9, 40);
     let mut later = now.plus(8);
     assert_eq!(heard(&mut leader, later, &booted), []);
@@ -730,7 +734,7 @@ fn a_late_copy_from_an_earlier_life_brings_nothing_back() {
 }
 
 #[test]
-fn a_late_copy_of_a_grant_neither_extends_the_lease_nor_is_a_sign_of_life() {
+fn duplicate_grant_neither_extends_lease_nor_is_a_sign_of_life() {
     let now = Mono(20_000);
     let mut follower = Machine::new(NodeId(2), 7, T);
     let all: BTreeSet<NodeId> = [1, 2].map(NodeId).into();
@@ -773,7 +777,7 @@ fn a_late_copy_of_a_grant_neither_extends_the_lease_nor_is_a_sign_of_life() {
 }
 
 #[test]
-fn a_later_life_asks_with_greater_numbers() {
+fn later_incarnation_uses_higher_sequence_numbers() {
     let first_ask = |now: Mono| {
         let mut machine = Machine::new(NodeId(2), 7, T);
         let all: BTreeSet<NodeId> = [1, 2].map(NodeId).into();

@@ -1,86 +1,93 @@
-//! Presence where the voters promise leases by themselves. Every node asks every voter, so each voter knows who is there and
-//! since when it is silent, whoever leads: a new leader begins with what it heard as a voter.
+//! Quorum leases in the state machine. Every node sends heartbeats to every voter, so each voter
+//! knows which nodes are alive and how long they have been silent, whichever node leads. A new
+//! leader starts with what it observed as a voter.
 
 use super::*;
 use crate::presence::types::{Answer, Question, Refusal, Word};
 
-/// From this level of the cluster's language on the voters promise leases.
+/// The cluster level from which quorum leases are used.
 pub const PROMISES: u32 = 2;
 
-/// What a node keeps as one that asks, as a voter and, while it lasts, as leader.
+/// A node's state as lease holder, as voter and, while it leads, as leader.
 #[derive(Debug)]
 pub(super) struct Promised {
-    /// By which list of voters this node counts.
+    /// The voter configuration that this node uses.
     pub(super) roll: Roll,
-    /// The newest one that it has in its log.
+    /// The newest voter configuration in its log.
     pub(super) roll_seen: Roll,
-    /// A fence device proves the loss of this node.
+    /// Whether a fence device can prove the loss of this node.
     pub(super) is_fenced: bool,
     pub(super) holder: Holder,
     pub(super) voter: Voter,
     pub(super) judge: Judge,
-    /// What this voter has on disk.
+    /// This voter's persistent state.
     pub(super) notes: Notes,
-    /// The newest question to which each voter's answer has arrived.
+    /// The newest heartbeat that each voter has answered.
     pub(super) answered: BTreeMap<NodeId, u64>,
     pub(super) ears: BTreeMap<NodeId, Ear>,
-    /// Until then this node heard no majority of the voters: the silence of others says nothing.
+    /// The last time at which this node had no contact with a majority. Peer silence before it does
+    /// not count.
     pub(super) deaf_until: Mono,
-    /// Until then this thread was not scheduled: heartbeats may be waiting in its sockets.
+    /// End of this thread's last pause. Heartbeats may have been waiting in its sockets.
     pub(super) slept_until: Mono,
     /// When this daemon started. It may have renewed any lease until then.
     pub(super) began: Mono,
-    /// Judges last renewals as `judge` does lease ends: a renewal is a promise of length zero.
+    /// Tracks last renewals as `judge` tracks lease ends: a renewal is a promise of length zero.
     pub(super) renewals: Judge,
     /// Nodes that hold addresses under the short lease.
     pub(super) short_leases: BTreeSet<NodeId>,
-    /// A list of voters that is newer than this node's log.
+    /// A voter configuration that is newer than this node's log.
     pub(super) borrowed: Option<Borrowed>,
     pub(super) lead: Option<Lead>,
 }
 
-/// A list of voters learnt from a lease reply, so that a stalled disk does not cost the lease.
+/// A voter configuration learned from a lease response, so that a stalled disk does not cost the
+/// lease.
 #[derive(Debug)]
 pub(super) struct Borrowed {
     roll: Roll,
     voters: Vec<BTreeSet<NodeId>>,
-    /// When a voter last counted by it. Its log entry may have been truncated since.
+    /// When a voter last confirmed that it uses this configuration. Its log entry may have been
+    /// truncated since.
     confirmed: Mono,
 }
 
-/// Lengths for judging renewals.
+/// Lengths for tracking renewals.
 const RENEWALS: Lengths = Lengths {
     longest_ms: 0,
     ..Lengths::AGREED
 };
 
-/// What a voter hears of a node.
+/// A voter's state for one peer.
 #[derive(Debug, Default)]
 pub(super) struct Ear {
     pub(super) lives: Lives,
-    /// When it was last heard, and in which life: only while it is known to hear us, too.
+    /// Time and incarnation of the last heartbeat. Updated only while the peer is known to receive
+    /// our responses.
     pub(super) heard: Option<(Mono, u64)>,
-    /// The newest term that it has spoken in.
+    /// The newest term in the peer's heartbeats.
     pub(super) term: Term,
-    /// When the newest of our answers was given that is known to have arrived.
+    /// Send time of the newest response known to have arrived.
     pub(super) reached: Option<Mono>,
-    /// Questions that were answered lately.
+    /// Recently answered heartbeats.
     pub(super) replies: VecDeque<(u64, Mono)>,
-    /// What it does without a lease, and when it said so: to us, or to another voter that told us.
+    /// The peer's lease-expiry policy and when it was reported, to this voter or to another that
+    /// relayed it.
     pub(super) said: Option<(Word, Mono)>,
-    /// A life of it that is proven to be dead.
+    /// An incarnation of the peer that is proven dead.
     pub(super) dead: Option<u64>,
-    /// When this voter last promised it anything.
+    /// When this voter last made the peer a promise.
     pub(super) renewed: Mono,
 }
 
-/// What a leader keeps while its term lasts.
+/// The leader's state for its current term.
 #[derive(Debug, Default)]
 pub(super) struct Lead {
     pub(super) since: Mono,
-    /// When each voter was asked the newest question that it answered as one that follows.
+    /// Send time of the newest heartbeat that each voter answered while following this leader.
     pub(super) followed: BTreeMap<NodeId, Mono>,
-    /// Silent nodes, which a voter is to refuse if it has not heard them for so many milliseconds either.
+    /// Unresponsive nodes, which a voter should refuse if they have been silent to it too for this
+    /// many milliseconds.
     pub(super) doubted: BTreeMap<NodeId, u64>,
     /// Suspected nodes that a fence device reports as off.
     pub(super) powered_off: BTreeSet<NodeId>,
@@ -91,7 +98,7 @@ pub(super) struct Lead {
 }
 
 impl Ear {
-    /// How long the node needs to stop what it ran, once it has no lease.
+    /// Returns how long the node needs to stop its resources after its lease expires.
     pub(super) fn stops_after(&self, timing: &Timing) -> u64 {
         let own = timing.drift_ms + timing.stop_deadline_ms;
         let said = self.said.map_or(0, |(word, _)| {
@@ -101,13 +108,15 @@ impl Ear {
         own.max(said)
     }
 
-    /// How long it may be silent: a node with a slower profile asks less often.
+    /// Returns the node's suspicion timeout. A node with a slower profile sends heartbeats less
+    /// often.
     pub(super) fn suspect_ms(&self, timing: &Timing) -> u64 {
         let said = self.said.map_or(0, |(word, _)| word.suspect_ms);
         timing.suspect_ms.max(said)
     }
 
-    /// When a life that asked until it fell silent, and never got a lease, is over by itself.
+    /// Returns when an incarnation that sent heartbeats but never obtained a lease ends
+    /// automatically.
     pub(super) fn gives_up_at(&self, timing: &Timing) -> Mono {
         let Some((heard, _)) = self.heard else {
             return Mono(0);
@@ -145,7 +154,7 @@ impl Promised {
         }
     }
 
-    /// The daemon was started now.
+    /// Initializes the state at daemon start.
     pub(super) fn begin(&mut self, now: Mono) {
         let found = self.notes.kept();
         self.voter = Voter::new(now, Lengths::AGREED, found);
@@ -163,14 +172,14 @@ impl Promised {
         self.notes.written(&mut self.voter);
     }
 
-    /// What is to be written to disk now.
+    /// Returns the note to write to disk now, if any.
     pub(super) fn note(&mut self, now: Mono) -> Option<Note> {
         let rolls = (self.roll, self.newest_roll());
         let about = (&mut self.voter, &self.judge);
         self.notes.next(now, Lengths::AGREED, about, rolls)
     }
 
-    /// What this voter knows of who votes.
+    /// Returns the newest voter configuration that this voter knows.
     pub(super) fn newest_roll(&self) -> Roll {
         self.roll.max(self.roll_seen)
     }
@@ -198,12 +207,12 @@ impl Promised {
         self.answered.clear();
     }
 
-    /// Who slept has heard nobody, and blames nobody for it.
+    /// Records a pause of this thread, during which peer silence does not cause suspicion.
     pub(super) fn slept(&mut self, now: Mono) {
         self.slept_until = now;
     }
 
-    /// What the leader knows, for the picture.
+    /// Returns the leader's peer states and lease-expiry policies, for the snapshot.
     pub(super) fn known(
         &self,
         me: NodeId,
@@ -222,19 +231,20 @@ impl Promised {
         )
     }
 
-    /// When a node was last heard; the beginning of the term for one that never was.
+    /// Returns the time of a node's last heartbeat, or the start of the term if there was none.
     pub(super) fn heard(&self, node: NodeId, since: Mono) -> Mono {
         let heard = self.ears.get(&node).and_then(|ear| ear.heard);
         heard.map_or(since, |(at, _)| at)
     }
 }
 
-/// After this time without its first lease a life is over. A voter that was just started promises nothing for a while.
+/// Returns the time after which an incarnation without a first lease ends. It allows for a newly
+/// started voter, which promises nothing at first.
 fn in_vain_ms(suspect_ms: u64) -> u64 {
     suspect_ms + Lengths::AGREED.refusal_ms
 }
 
-/// Tells a node that still asks its leader, which has no leases to grant any more.
+/// Tells a node that still requests leases from the leader to switch to quorum leases.
 pub(super) fn tell_level(renewal: &Renewal, term: Term, effects: &mut Vec<Effect>) {
     let answer = Answer {
         number: renewal.ask,
@@ -245,7 +255,7 @@ pub(super) fn tell_level(renewal: &Renewal, term: Term, effects: &mut Vec<Effect
 }
 
 impl Machine {
-    /// The cluster's language has promises from now on. The lease that this node holds goes on; what it knows as a leader, too.
+    /// Switches to quorum leases. The current lease and the leader's peer state carry over.
     pub(super) fn begin_promises(&mut self, now: Mono) {
         if self.promises {
             return;
@@ -276,7 +286,7 @@ impl Machine {
         self.promised.lead = Some(lead);
     }
 
-    /// After this time without its first lease a life is over.
+    /// Returns the time after which an incarnation without a first lease ends.
     pub(super) fn in_vain_ms(&self) -> u64 {
         match self.promises {
             true => in_vain_ms(self.timing.suspect_ms),
@@ -284,7 +294,8 @@ impl Machine {
         }
     }
 
-    /// Where nobody is heard it is the network that is lost, and when it is back, all need a moment to speak up.
+    /// Detects loss of contact with a majority. That indicates a network failure, after which all
+    /// peers need a moment to be heard again.
     pub(super) fn listen(&mut self, now: Mono) {
         let heard = of_majority(&self.voters, |voter| match voter == self.me {
             true => Some(now),
@@ -303,8 +314,9 @@ impl Machine {
         }
     }
 
-    /// Leases may still depend on the former voters, for as long as the longest one that nodes ask for. This voter's limit covers
-    /// what it has been asked for lately, and a node asks for more only after a configuration change that the leader knows of.
+    /// Leases may still depend on the former voters for the longest length that nodes request. This
+    /// voter's limit covers the recent requests, and a node requests more only after a
+    /// configuration change that the leader knows of.
     pub(super) fn voters_changed(&mut self, now: Mono) {
         self.promised.renewals.voters_changed(now);
         if self.loss_ms == 0 {
@@ -318,7 +330,7 @@ impl Machine {
         }
     }
 
-    /// How long a lease this node asks for.
+    /// Returns the lease length that this node requests.
     fn wanted_ms(&self) -> u64 {
         match self.promised.is_fenced {
             true => Lengths::AGREED.longest_ms,
@@ -327,7 +339,7 @@ impl Machine {
         }
     }
 
-    /// The list of voters by which this node counts its own lease.
+    /// Returns the voter configuration from which this node computes its own lease.
     fn lease_voters(&self) -> (Roll, &[BTreeSet<NodeId>]) {
         match &self.promised.borrowed {
             Some(newer) if newer.roll > self.promised.roll => (newer.roll, &newer.voters),
@@ -353,12 +365,13 @@ impl Machine {
         self.promised.borrowed.take_if(is_stale);
     }
 
-    /// Another node asks this voter.
+    /// Handles a heartbeat from another node.
     pub(super) fn on_question(&mut self, now: Mono, question: Question, effects: &mut Vec<Effect>) {
         self.begin_promises(now);
         let roll = self.promised.newest_roll();
         let node = question.node;
-        // Who is awake anyway, and has to ask soon, asks now. So all come to ask at the same time, and sleep longer in between.
+        // If this node's own heartbeat is due soon, send it now. This synchronizes the nodes, so
+        // they wake less often.
         if self.ask_at.since(now) * 2 <= self.timing.renew_ms {
             self.ask_at = now;
         }
@@ -402,7 +415,8 @@ impl Machine {
         if ear.dead == Some(question.life) {
             answer.is_over = true;
         } else {
-            // A node that speaks and does not hear, with half a cable perhaps, counts as silent: it can't be told anything.
+            // A node that sends but cannot receive (a one-way link) counts as unresponsive, because
+            // it cannot take commands.
             let patience = 2 * ear.suspect_ms(&self.timing);
             let hears_us = |at: Mono| now.since(at) <= patience;
             if ear.reached.is_some_and(hears_us) {
@@ -413,7 +427,7 @@ impl Machine {
             }
             // A promise that cannot arrive would only delay the recovery by one more lease.
             let is_deaf = self.loss_ms > 0 && ear.reached.is_some_and(|at| !hears_us(at));
-            // Who has been removed from the cluster runs nothing any more.
+            // A node that was removed from the cluster gets no promise and so runs nothing.
             if self.members.contains(&node) && !is_deaf {
                 let rolls = (question.roll, roll);
                 self.promised.notes.asked(now, node, question.wanted_ms);
@@ -431,13 +445,13 @@ impl Machine {
         effects.push(Effect::Reply(node, answer));
     }
 
-    /// Whether this voter agrees that another node has been silent for so long.
+    /// Whether this voter agrees that another node has been silent for this long.
     fn is_silent_for(&self, now: Mono, node: NodeId, silent_ms: u64) -> bool {
         let heard = self.promised.ears.get(&node).and_then(|ear| ear.heard);
         node != self.me && heard.is_none_or(|(at, _)| now.since(at) >= silent_ms)
     }
 
-    /// When this voter may last have promised a node anything.
+    /// Returns the latest time at which this voter may have made a promise to a node.
     fn renewed(&self, node: NodeId) -> Mono {
         let renewed = match node == self.me {
             true => self.asks.back().map(|(_, asked)| *asked).or(self.last_step),
@@ -457,7 +471,7 @@ impl Machine {
         }
     }
 
-    /// A voter answered this node.
+    /// Handles a voter's response.
     pub(super) fn on_answer(&mut self, now: Mono, from: NodeId, answer: &Answer) {
         self.begin_promises(now);
         let asked = self
@@ -465,7 +479,7 @@ impl Machine {
             .iter()
             .find(|(number, _)| *number == answer.number);
         let Some((_, asked)) = asked.copied() else {
-            return; // It was for an earlier life.
+            return; // The response is for an earlier incarnation.
         };
         if answer.is_over {
             self.lets_go_until = now.plus(self.timing.stop_deadline_ms);
@@ -473,12 +487,13 @@ impl Machine {
         }
         let known = self.promised.answered.insert(from, answer.number);
         match known {
-            // The voter counts on this node only when it knows that it is heard: tell it at once.
+            // The voter counts this node as alive only once it knows that its responses arrive, so
+            // confirm that immediately.
             None => self.ask_at = now,
             Some(newer) if newer > answer.number => {
                 self.promised.answered.insert(from, newer);
             }
-            // The same after an interruption.
+            // Likewise after an interruption.
             Some(older)
                 if self.loss_ms > 0
                     && answer.number - older > self.timing.suspect_ms + self.timing.renew_ms =>
@@ -516,7 +531,7 @@ impl Machine {
         }
     }
 
-    /// What the promises of all voters come to.
+    /// Recomputes the lease from the promises of all voters.
     fn count_promises(&mut self, now: Mono) {
         let (holder, (_, voters)) = (&self.promised.holder, self.lease_voters());
         let (Some(until), heard) = (holder.until(voters), holder.heard(voters)) else {
@@ -528,7 +543,8 @@ impl Machine {
             }
             self.lease_until = until;
         }
-        // Whoever leads next asks a majority what this node said last. Who leads now has it written down.
+        // The next leader gets this node's latest policy from a majority. The current leader has it
+        // recorded.
         let heard = heard.unwrap_or(0);
         if let Some((_, asked)) = self.asks.iter().find(|(number, _)| *number == heard) {
             self.heard_at = self.heard_at.max(*asked);
@@ -540,7 +556,7 @@ impl Machine {
         self.granted = self.granted.max(heard.min(by_leader));
     }
 
-    /// Asks all voters, this node among them.
+    /// Sends a heartbeat to all voters, including this node.
     pub(super) fn ask_voters(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if now < self.ask_at {
             return;
@@ -592,7 +608,7 @@ impl Machine {
         }
     }
 
-    /// This node's own vote.
+    /// Processes this node's heartbeat as its own voter.
     fn ask_myself(&mut self, now: Mono, question: &Question) {
         let rolls = (question.roll, self.promised.newest_roll());
         self.promised.notes.asked(now, self.me, question.wanted_ms);

@@ -1,4 +1,4 @@
-//! A node's side: what the voters promised it, and until when that lets it run.
+//! The lease holder's side: the promises it has received and the resulting lease expiry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use super::of_majority;
 use crate::clock::Mono;
 use crate::terms::NodeId;
 
-/// The promises that one life of a node has.
+/// The promises held by one incarnation of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Holder {
     promises: BTreeMap<NodeId, Promise>,
@@ -15,13 +15,13 @@ pub(crate) struct Holder {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Promise {
     until: Mono,
-    /// The newest question that was answered by a promise.
+    /// The newest heartbeat that was answered with a promise.
     question: u64,
 }
 
 impl Holder {
-    /// A voter promised this when it was asked question `question` at `asked`. Copies, and answers that come late, say no
-    /// more than they did.
+    /// Records a voter's promise for heartbeat `question`, sent at `asked`. The promise counts from
+    /// the send time, so duplicate and late responses do not extend it.
     pub(crate) fn promised(&mut self, voter: NodeId, question: u64, asked: Mono, ms: u64) {
         if ms == 0 {
             return;
@@ -38,17 +38,17 @@ impl Holder {
         promise.question = promise.question.max(question);
     }
 
-    /// Until when a majority supports this life.
+    /// Returns the time until which a majority supports this incarnation.
     pub(crate) fn until(&self, voters: &[BTreeSet<NodeId>]) -> Option<Mono> {
         of_majority(voters, |voter| Some(self.promises.get(&voter)?.until))
     }
 
-    /// The newest question that a majority heard, and answered by a promise.
+    /// Returns the newest heartbeat that a majority answered with a promise.
     pub(crate) fn heard(&self, voters: &[BTreeSet<NodeId>]) -> Option<u64> {
         of_majority(voters, |voter| Some(self.promises.get(&voter)?.question))
     }
 
-    /// For the search: each moment that is kept.
+    /// Visits every stored timestamp, for the model checker.
     #[cfg(test)]
     pub(super) fn each_moment(&mut self, change: &mut impl FnMut(&mut Mono, super::Past)) {
         for promise in self.promises.values_mut() {

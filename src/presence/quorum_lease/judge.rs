@@ -1,4 +1,4 @@
-//! The side of who leads: since when does a node that it does not hear certainly hold no lease?
+//! The leader's side: determines since when an unresponsive node provably holds no lease.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,13 +8,14 @@ use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 
-/// What the voters said of those that they refuse.
+/// The refusals reported by the voters.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Judge {
     lengths: Lengths,
-    /// Until then a lease may hang on former voters.
+    /// Until this time, a lease may still depend on former voters.
     former_until: Mono,
-    /// The list of which this node's disk said, when it was started, that no lease hangs on others any more.
+    /// The configuration that the note on disk recorded as settled (no lease depends on other
+    /// voters), and the time of this daemon's start.
     settled: Option<(Roll, Mono)>,
     /// By node, then by voter.
     refusals: BTreeMap<NodeId, BTreeMap<NodeId, Refusal>>,
@@ -22,14 +23,14 @@ pub(crate) struct Judge {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Refusal {
-    /// The voter promises nothing until then.
+    /// The voter promises the node nothing until this time.
     until: Mono,
-    /// When its last promise ends, or ended.
+    /// When the voter's last promise ends, or ended.
     ends: Mono,
 }
 
 impl Judge {
-    /// One that has just been started, and found this on its disk.
+    /// Creates the judge of a daemon that has just started, with the note found on disk.
     pub(crate) fn new(now: Mono, lengths: Lengths, found: Option<Note>) -> Self {
         Self {
             lengths,
@@ -39,31 +40,32 @@ impl Judge {
         }
     }
 
-    /// Others vote from now on.
+    /// Records a voter change: leases may depend on the former voters for one maximum lease length.
     pub(crate) fn voters_changed(&mut self, now: Mono) {
         if !seeded(Bug::FormerVotersForgotten) {
             self.former_until = now.plus(self.lengths.longest_ms);
         }
     }
 
-    /// The same where no promise of the former voters was longer than `promised_ms`.
+    /// Records a voter change where no promise of the former voters was longer than `promised_ms`.
     pub(crate) fn voters_changed_within(&mut self, now: Mono, promised_ms: u64) {
         self.former_until = self.former_until.max(now.plus(promised_ms));
     }
 
-    /// By which list this node counts; told after a change of the voters.
+    /// Sets the voter configuration in use. Call it after recording the voter change.
     pub(crate) fn counts_by(&mut self, roll: Roll) {
         if let Some((_, since)) = self.settled.filter(|(settled, _)| *settled == roll) {
             self.former_until = self.former_until.min(since);
         }
     }
 
-    /// Whether all leases that hang on former voters have ended.
+    /// Whether all leases that depend on former voters have ended.
     pub(super) fn is_settled(&self, now: Mono) -> bool {
         self.former_until <= now || seeded(Bug::SettledTooSoon)
     }
 
-    /// A voter that was asked at `asked` refuses a node, and says when its last promise to it ends.
+    /// Records a voter's refusal of a node. The request was sent at `asked`, and the voter's last
+    /// promise ends at `ends`.
     pub(crate) fn refused(&mut self, node: NodeId, voter: NodeId, asked: Mono, ends: Mono) {
         let until = asked.plus(self.lengths.refusal_ms);
         let of_node = self.refusals.entry(node).or_default();
@@ -72,13 +74,14 @@ impl Judge {
         refusal.ends = refusal.ends.max(ends);
     }
 
-    /// This node is heard: what was said against it counts no more.
+    /// Discards the refusals of a node that responds again.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.refusals.remove(&node);
     }
 
-    /// From when on no life of this node holds a lease, which may be later than now; none while no majority refuses it, or
-    /// while this node counts by a list of voters that is not the newest in its log.
+    /// Returns the time from which no incarnation of the node holds a lease, which may be in the
+    /// future. Returns `None` while no majority refuses the node, or while the configuration in use
+    /// is not the newest in the log.
     pub(crate) fn free_from(
         &self,
         now: Mono,
@@ -97,7 +100,7 @@ impl Judge {
         Some(ends?.0.max(self.former_until))
     }
 
-    /// For the search: what does not count any more is the same as nothing.
+    /// Drops expired refusals so that equivalent states compare equal in the model checker.
     #[cfg(test)]
     pub(super) fn drop_before(&mut self, now: Mono) {
         for of_node in self.refusals.values_mut() {
@@ -106,7 +109,7 @@ impl Judge {
         self.refusals.retain(|_, of_node| !of_node.is_empty());
     }
 
-    /// For the search: each moment that is kept.
+    /// Visits every stored timestamp, for the model checker.
     #[cfg(test)]
     pub(super) fn each_moment(&mut self, change: &mut impl FnMut(&mut Mono, super::Past)) {
         change(&mut self.former_until, super::Past::Ended);

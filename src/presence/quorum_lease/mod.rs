@@ -1,14 +1,21 @@
-//! Leases that the voters promise by themselves, from memory: no leader, no election and no disk takes part.
-//! Enters: what nodes ask and what voters answer, who votes, the time.
-//! Leaves: until when a node may run on; for who leads, since when another node certainly runs nothing.
-//! May touch: nothing.
+//! Quorum leases, which the voters promise from memory. They need no leader, no election and no
+//! disk access.
 //!
-//! A node asks every voter: "let me run on". A voter answers: "for so long I support nobody who takes over from you".
-//! Both count from when they know of the question, the node from its own sending, the voter from its arrival, so the node's
-//! time ends first. It holds a lease while promises of a majority of the voters last.
+//! Inputs: heartbeats and the voters' responses, the voter configuration, the time.
 //!
-//! Who leads and does not hear a node asks every voter to refuse it. That is a promise, too: "for so long I promise this
-//! node nothing, and my last promise to it ends, or ended, then". It is short, asked for again and again, and counted in the
+//! Outputs: the local lease expiry; on the leader, the time since which another node provably runs
+//! nothing.
+//!
+//! Side effects: none.
+//!
+//! A node sends a heartbeat with a lease request to every voter. A voter responds with a *promise*
+//! not to support a takeover from that node for a given duration. The node measures the duration
+//! from when it sent the request and the voter from when it arrived, so it ends first on the node.
+//! The node holds a lease while it has unexpired promises from a majority of the voters.
+//!
+//! A leader that receives no heartbeats from a node asks every voter to refuse it. A *refusal* is a
+//! commitment too: the voter promises that node nothing for a given duration, and reports when its
+//! last promise ends or ended. Refusals are short, are renewed repeatedly, and are measured in the
 //! same way.
 //!
 //! ```text
@@ -18,26 +25,34 @@
 //!                                 ends ^                        ^ now: no lease since `ends`
 //! ```
 //!
-//! **Why it is safe.** A majority refuses now, and the last promise of each of them ended at `ends` or before. A lease at any
-//! moment since would need promises of a majority. Both majorities share a voter; its promises had ended, and it gave no new
-//! ones, for it refused until now. So no life of the node held a lease since `ends`, and when the node's time to stop has
-//! passed since then, it runs nothing. It does not matter who leads, nor how often that changed.
+//! **Safety argument.** A majority refuses the node now, and the last promise of each of these
+//! voters ended at or before `ends`. A lease at any later time would need promises from a majority.
+//! The two majorities share a voter. That voter's promises had ended, and it made no new ones,
+//! because it has refused the node until now. So no incarnation of the node has held a lease since
+//! `ends`, and once its stop deadline has passed since then, it runs nothing. This holds whichever
+//! node leads and however often leadership changes.
 //!
-//! What could break this, and the rule against it:
-//! - *A voter that was restarted* has forgotten its promises: it answers that they may last until the length that it kept to,
-//!   and had on disk ([`Note`]), has passed since its start; [`Lengths::longest_ms`] where there is no note. It has forgotten
-//!   what it refused: it promises nothing for [`Lengths::refusal_ms`].
-//! - *Leases of the older kind*, granted by a leader, hang on a moment at which a majority followed it. A voter follows none
-//!   from the moment on at which it knows promises, which counts as a restart: no such lease outlives it by more than the
-//!   longest.
-//! - *Other voters.* While they change, majorities of the old and of the new ones count, for leases and refusals alike. That
-//!   the old ones count no more is decided when a majority of them knows of the change, and who knows of it promises nothing
-//!   to a node that does not. So leases by the old voters alone end one longest lease after that, and who judges waits for
-//!   so long after each change that it learns of. It judges nobody while its log has a newer list than it counts by.
-//! - *A life ends with its lease.* What was promised to it does not count for the next one, so a node whose loss was proven
-//!   does not get its lease back when other voters come. A life that has not had its first lease in time is over, too.
-//! - *Promises of different length*: a voter remembers until when it promised, not whom or why.
-//! - *Clocks that drift* and threads that wake late: who judges adds what the node itself named for it.
+//! Threats to this argument, and the rule that handles each:
+//! - *A restarted voter* has forgotten its promises. It reports that they may last until its
+//!   persisted length limit ([`Note`]) has elapsed since its start, or [`Lengths::longest_ms`] if
+//!   there is no note. It has also forgotten its refusals, so it promises nothing for
+//!   [`Lengths::refusal_ms`].
+//! - *Leader-granted leases* (the older protocol) derive from a time at which a majority followed
+//!   the leader. Once a voter switches to promises it follows no such leader, and the switch counts
+//!   as a restart: no leader-granted lease outlasts it by more than the maximum lease length.
+//! - *Voter changes.* During a change, majorities of both the old and the new voters are required,
+//!   for leases and refusals alike. The old voters are dropped only once a majority of them knows
+//!   of the change, and a voter that knows of it promises nothing to a node that does not. So
+//!   leases backed only by the old voters end within one maximum lease length after that, and the
+//!   leader waits that long after each change that it learns of. It proves nothing while its log
+//!   has a newer configuration than the one it uses.
+//! - *An incarnation ends with its lease.* Its promises do not count for the next incarnation, so a
+//!   node whose loss was proven does not regain its lease when the voters change. An incarnation
+//!   that does not get its first lease in time also ends.
+//! - *Promises of different lengths*: a voter records when its promises expire, not for which
+//!   incarnation or why it made them.
+//! - *Clock drift* and late thread wake-ups: the leader adds the margin that the node itself
+//!   reported.
 
 mod holder;
 mod judge;
@@ -57,50 +72,51 @@ pub(super) use voter::Voter;
 #[cfg(test)]
 mod model_check;
 
-/// Which list of voters is meant: the place of its entry in the log. Later ones are greater.
+/// Identifies a voter configuration by the position of its log entry. Later configurations compare
+/// greater.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Roll {
     /// Term of the entry.
     pub term: u64,
-    /// Its index.
+    /// Index of the entry.
     pub index: u64,
 }
 
-/// How long a moment matters after it has passed.
+/// How long a past timestamp stays relevant to the model checker.
 #[cfg(test)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Past {
-    /// Not at all.
+    /// Irrelevant as soon as it has passed.
     Over,
-    /// For the time that a node has to stop.
+    /// Relevant for a node's stop deadline.
     Ended,
-    /// For the longest lease more.
+    /// Relevant for the stop deadline plus the maximum lease length.
     Began,
 }
 
-/// What all voters and nodes agree on for good: another release may not change it.
+/// Protocol constants shared by all voters and nodes. No later release may change them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Lengths {
-    /// No voter promises for longer. Long enough for a switch that starts anew, or a storage that stands still; what is
-    /// lost without a fence device waits for it only after a change of who votes.
+    /// Maximum length of a promise. It is long enough to outlast a switch reboot or a storage
+    /// stall. Recovery without a fence device waits this long only after a voter change.
     pub(super) longest_ms: u64,
-    /// How long a refusal lasts; who leads asks for the next one several times meanwhile.
+    /// Length of a refusal. The leader renews it several times within this period.
     pub(super) refusal_ms: u64,
 }
 
-/// No lease in a cluster whose voters promise them lasts longer.
+/// Maximum lease length in a cluster that uses quorum leases.
 pub const LONGEST_LEASE_MS: u64 = Lengths::AGREED.longest_ms;
 
 impl Lengths {
-    /// Those of every cluster.
+    /// The values used by every cluster.
     pub(super) const AGREED: Self = Self {
         longest_ms: 10_000,
         refusal_ms: 600,
     };
 }
 
-/// The latest value that a majority of each set of voters has reached; none while it is not known of enough of them.
-/// Nobody's majority is no majority.
+/// Returns the highest value that a majority of each voter set has reached, or `None` if too few
+/// values are known. Without voters there is no majority.
 pub(super) fn of_majority<T: Ord + Copy>(
     voters: &[BTreeSet<NodeId>],
     of: impl Fn(NodeId) -> Option<T>,

@@ -1,11 +1,12 @@
-//! Every interleaving of promises and refusals up to a bound: holder, voters and judges as they are, over a small model of
-//! wires, restarts, elections and changes of who votes. Node 0 holds leases; nodes 1 and 2 may lead; all three vote.
+//! Bounded model checker for promises and refusals. It runs the real holder, voters and judges over
+//! every interleaving in a small model of message delays, restarts, elections and voter changes.
+//! Node 0 holds leases; nodes 1 and 2 may lead; all three vote.
 //!
-//! Time moves in steps, and each moment is kept as its distance from now, so a state does not grow old: the search ends by
-//! itself, and holds for any length of time.
+//! Time advances in discrete steps and every timestamp is stored relative to now, so the state
+//! space is finite: the search terminates, and its result holds for runs of any length.
 //!
-//! Looked at in each state: whenever the loss of node 0 counts as proven for who leads, it holds no lease, and has held none
-//! for as long as it may take to stop.
+//! Invariant checked in each state: whenever the leader considers the loss of node 0 proven, node 0
+//! holds no lease and has held none for its whole stop deadline.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -22,30 +23,32 @@ const LENGTHS: Lengths = Lengths {
     longest_ms: 2,
     refusal_ms: 2,
 };
-/// Time that the node has to stop.
+/// The node's stop deadline.
 const STOP: u64 = 1;
-/// States after which a search is given up.
+/// Maximum number of states before the search fails.
 const STATES: usize = 3_000_000;
 const LATER: u64 = LENGTHS.longest_ms + STOP;
 
-/// How much may happen.
+/// Limits on the faults and events that are explored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Bound {
-    /// Questions that are held up. They and their answers may take any time, or never arrive; all others are answered at once.
+    /// Number of delayed requests. They and their responses may take any time or be lost; all
+    /// others are answered immediately.
     late: u8,
-    /// The node may ask for leases of different length.
+    /// Whether the node may request leases of different lengths.
     lengths: bool,
-    /// Voters that are started anew.
+    /// Number of voter restarts.
     restarts: u8,
-    /// Another node may lead.
+    /// Number of leader changes.
     elections: u8,
-    /// Node 1 becomes the only voter, by way of majorities of both lists.
+    /// Whether node 1 becomes the only voter, by joint consensus.
     changes: bool,
-    /// The cluster has just begun to use promises.
+    /// Whether the cluster has just switched from leader-granted leases to promises.
     older: bool,
-    /// Who leads writes notes, and finds them when it is started anew, as nobody else is.
+    /// Whether the leader persists notes and reads them after a restart. Only the leader restarts
+    /// then.
     notes: bool,
-    /// Whom node 0 reaches, and whom the leader reaches with its doubts.
+    /// The voters that node 0 can reach, and those that the leader's refusal requests can reach.
     reached: (&'static [usize], &'static [usize]),
 }
 
@@ -89,14 +92,16 @@ enum Message {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct World {
     voters: [Voter; 3],
-    /// Which list of voters each node knows: all three, both lists, node 1 alone. A follower knows what it has in its log.
+    /// The voter configuration that each node knows: all three, joint, or node 1 alone. A follower
+    /// uses the one in its log.
     rolls: [u8; 3],
-    /// The newest list in the leader's log, of which its own presence may hear a little later.
+    /// The newest configuration in the leader's log, which its own lease module may learn of
+    /// slightly later.
     newest_roll: u8,
-    /// Who knows that promises are used.
+    /// Which nodes have switched to promises.
     promises: [bool; 3],
     notes: [Notes; 3],
-    /// What each node has on its disk, and what is being written there.
+    /// Each node's note on disk, and the note being written.
     disks: [(Option<Note>, Option<Note>); 3],
     holder: Holder,
     judges: [Judge; 3],
@@ -110,20 +115,20 @@ struct World {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
     Wait,
-    /// A voter, the length, and whether the question is held up.
+    /// Node 0 requests a promise: the voter, the length, and whether the request is delayed.
     Ask(usize, u64, bool),
-    /// A voter, and whether the question is held up.
+    /// The leader requests a refusal: the voter, and whether the request is delayed.
     Doubt(usize, bool),
     Arrive(Message),
     Restart(usize),
     Elect,
     Propose,
     Learn(usize),
-    /// A leader grants a lease of the older kind.
+    /// The leader grants a lease under the older protocol.
     Grant,
-    /// A node hears that promises are used.
+    /// A node switches to promises.
     Hear(usize),
-    /// A note is on disk, and its node may hear of it.
+    /// A note reaches the disk; its node may be notified afterwards.
     Write(usize),
     Noted(usize),
 }
@@ -151,7 +156,7 @@ fn roll(number: u8) -> Roll {
     }
 }
 
-/// Looks at everything within the bound. Of a state that was seen only a number of 64 bits is kept.
+/// Explores all states within the bound. Only a 64-bit hash of each visited state is kept.
 fn explore(bound: Bound) -> Report {
     let mut known: IndexSet<u64> = IndexSet::new();
     let mut from: Vec<(usize, Step)> = vec![(0, Step::Wait)];
@@ -193,7 +198,7 @@ fn explore(bound: Bound) -> Report {
 }
 
 impl World {
-    /// All have been there for long.
+    /// Returns the initial state, in which all nodes have been up for a long time.
     fn new(left: Bound) -> Self {
         let long_ago = NOW.minus(LATER);
         let mut world = Self {
@@ -224,7 +229,8 @@ impl World {
         hasher.finish()
     }
 
-    /// Whether the loss of node 0 counts as proven. What a deposed leader takes for proven is never written.
+    /// Whether the leader considers the loss of node 0 proven. A deposed leader's conclusion is
+    /// never committed.
     fn is_proven(&self) -> bool {
         let (judge, voters) = (&self.judges[self.leader], sets(self.rolls[self.leader]));
         let rolls = (roll(self.rolls[self.leader]), roll(self.newest_roll));
@@ -278,7 +284,8 @@ impl World {
         steps
     }
 
-    /// Node 2 leads the change. It goes on to the last list when majorities of both have the one before in their logs.
+    /// Node 2 leads the change. It proposes the final configuration once majorities of both voter
+    /// sets have the joint one in their logs.
     fn may_change(&self) -> bool {
         let agreed = self.newest_roll == 0 || self.newest_roll == 1 && self.rolls[1] == 1;
         self.left.changes && agreed
@@ -374,7 +381,7 @@ impl World {
         }
     }
 
-    /// The answer to a question that was held up may be held up, too.
+    /// Delivers a message. The response to a delayed request may be delayed too.
     fn arrive(&mut self, message: Message, late: bool) {
         match message {
             Message::Question {
@@ -423,7 +430,7 @@ impl World {
         }
     }
 
-    /// Time passes, and what does not matter any more is forgotten.
+    /// Advances time and discards state that no longer matters.
     fn age(&mut self, ms: u64) {
         let mut older = |moment: &mut Mono, past: Past| {
             let matters = match past {
@@ -443,14 +450,14 @@ impl World {
             .iter_mut()
             .for_each(|n| n.each_moment(&mut older));
         self.holder.each_moment(&mut older);
-        // A lost bug must not hide in what is dropped here.
+        // Dropping expired refusals must not hide the seeded bug that relies on them.
         if !seeded(Bug::OldRefusalCounts) {
             self.judges.iter_mut().for_each(|j| j.drop_before(NOW));
         }
         let held = self.held_until > NOW;
         older(&mut self.held_until, Past::Ended);
         if held && self.held_until <= NOW {
-            // A life ends with its lease.
+            // An incarnation ends with its lease.
             self.holder = Holder::default();
         }
         let mut wire = BTreeSet::new();
@@ -473,7 +480,7 @@ impl World {
     }
 }
 
-/// What there is to look at, one kind of trouble after the other.
+/// The fault scenarios to explore.
 const TROUBLES: [Bound; 9] = [
     CALM,
     Bound {
@@ -507,7 +514,7 @@ const TROUBLES: [Bound; 9] = [
     },
 ];
 
-/// What is forgotten is made up for by notes.
+/// A restart in which persisted notes make up for the lost memory.
 const NOTED: Bound = Bound {
     notes: true,
     reached: (&[0, 1], &[1, 2]),
@@ -526,7 +533,7 @@ fn no_lease_is_held_when_the_loss_of_a_node_is_proven() {
     }
 }
 
-/// In which trouble each bug shows.
+/// Returns the scenario that exposes a seeded bug.
 fn trouble_for(bug: Bug) -> Bound {
     match bug {
         Bug::PromiseForgotten | Bug::PromiseAtOnce => Bound {

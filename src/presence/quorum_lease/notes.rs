@@ -1,9 +1,12 @@
-//! What a voter keeps on disk, so that it need not expect the worst of itself when it is started anew.
-//! Enters: what it promises, how long this node has known who votes, what has been written.
-//! Leaves: what is to be written next, and for how long the voter may promise meanwhile.
+//! The state that a voter persists, so that it need not assume the worst case after a restart.
 //!
-//! A note may be found by a daemon that starts while it is being written, or not. So a voter keeps to the shorter of two
-//! lengths until the longer one is certainly on disk, and writes a shorter one only when none of its promises lasts longer.
+//! Inputs: the voter's promises, how long the voter configuration has been known, completed writes.
+//!
+//! Outputs: the next note to write, and the maximum promise length in the meantime.
+//!
+//! After a crash during a write, the next daemon may find either the old note or the new one. So a
+//! voter uses the shorter of the two limits until the longer one is durable, and writes a shorter
+//! limit only when none of its promises lasts longer.
 
 use std::collections::BTreeMap;
 
@@ -12,26 +15,27 @@ use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 
-/// What is on disk. That there is a note says also that this voter has begun to promise, and follows nobody who grants leases.
+/// A voter's persistent state. Its existence also records that the voter has switched to promises
+/// and follows no leader that grants leases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Note {
-    /// Whatever this voter promised ends within this time.
+    /// Every promise of this voter ends within this duration.
     pub longest_ms: u64,
-    /// No lease hangs on voters who are not on this list.
+    /// No lease depends on voters outside this configuration.
     pub settled: Option<Roll>,
 }
 
-/// The newest note, and the one that follows it.
+/// The latest durable note, and the one being written.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Notes {
     kept: Option<Note>,
     writing: Option<Note>,
-    /// For how long nodes wanted a promise when they asked last, and when that was.
+    /// The promise length that each node last requested, and when.
     wanted: BTreeMap<NodeId, (u64, Mono)>,
 }
 
 impl Notes {
-    /// Those of a daemon that has found this one.
+    /// Creates the state from the note found at startup.
     pub(crate) fn new(kept: Option<Note>) -> Self {
         Self {
             kept,
@@ -39,17 +43,18 @@ impl Notes {
         }
     }
 
-    /// What was found, or written since.
+    /// Returns the note found at startup, or the last one written since.
     pub(crate) fn kept(&self) -> Option<Note> {
         self.kept
     }
 
-    /// A node asks this voter for so long a promise.
+    /// Records the promise length that a node requested.
     pub(crate) fn asked(&mut self, now: Mono, node: NodeId, wanted_ms: u64) {
         self.wanted.insert(node, (wanted_ms, now));
     }
 
-    /// What is to be written now, if anything is. The next one is said when this one is on disk.
+    /// Returns the note to write now, if any. No further note is returned until this one is on
+    /// disk.
     pub(crate) fn next(
         &mut self,
         now: Mono,
@@ -82,8 +87,8 @@ impl Notes {
         self.writing
     }
 
-    /// For how long this voter has to promise, by what it was asked for lately. It comes down to that only when nothing that it
-    /// promised lasts longer.
+    /// Returns the length limit that recent requests need. The limit is lowered only when no
+    /// outstanding promise lasts longer.
     fn needed_ms(&mut self, now: Mono, lengths: Lengths, voter: &Voter) -> u64 {
         self.wanted
             .retain(|_, (_, asked)| now.since(*asked) < lengths.longest_ms);
@@ -97,7 +102,7 @@ impl Notes {
         }
     }
 
-    /// For the search: each moment that is kept.
+    /// Visits every stored timestamp, for the model checker.
     #[cfg(test)]
     pub(super) fn each_moment(&mut self, change: &mut impl FnMut(&mut Mono, super::Past)) {
         for (_, asked) in self.wanted.values_mut() {
@@ -105,7 +110,7 @@ impl Notes {
         }
     }
 
-    /// The last one that was to be written is on disk.
+    /// Records that the pending note is on disk.
     pub(crate) fn written(&mut self, voter: &mut Voter) {
         if let Some(note) = self.writing.take() {
             voter.keep_to(note.longest_ms);

@@ -1,4 +1,4 @@
-//! A voter's memory: until when it promised something to whom, and whom it refuses.
+//! A voter's in-memory state: the expiry of its promises and refusals for each node.
 
 use std::collections::BTreeMap;
 
@@ -7,20 +7,20 @@ use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 
-/// What this voter has promised since it started.
+/// The promises and refusals that this voter has made since it started.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Voter {
     lengths: Lengths,
-    /// It promises for no longer.
+    /// Maximum length of a promise.
     limit_ms: u64,
-    /// What was promised before the start is not known, and may last until then.
+    /// Promises made before the restart are unknown and may last until this time.
     forgotten_until: Mono,
-    /// What was refused before may still be counted on until then.
+    /// A leader may rely on refusals made before the restart until this time.
     awake: Mono,
     nodes: BTreeMap<NodeId, Given>,
 }
 
-/// What one node was given: a promise, or a refusal.
+/// The expiry of the promise and the refusal for one node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct Given {
     promised_until: Mono,
@@ -28,7 +28,7 @@ struct Given {
 }
 
 impl Voter {
-    /// One that has just been started, and found this on its disk.
+    /// Creates a voter that has just started, with the note found on disk.
     pub(crate) fn new(now: Mono, lengths: Lengths, found: Option<Note>) -> Self {
         let awake = match seeded(Bug::PromiseAtOnce) {
             true => now,
@@ -44,36 +44,38 @@ impl Voter {
         }
     }
 
-    /// Nobody but this voter can have been refused by it, or count on it.
+    /// Skips the startup wait of a sole voter: no other voter can have been refused by it or rely
+    /// on it.
     pub(crate) fn is_alone(&mut self) {
         self.awake = Mono(0);
     }
 
-    /// From now on this voter promises; until now it followed a leader that granted leases.
+    /// Switches to promises. Until now this voter followed a leader that granted leases.
     pub(crate) fn begins_to_promise(&mut self, now: Mono) {
         if !seeded(Bug::OlderLeasesForgotten) {
             self.forgotten_until = now.plus(self.lengths.longest_ms);
         }
     }
 
-    /// From now on it promises for no longer than this.
+    /// Sets the maximum length of future promises.
     pub(super) fn keep_to(&mut self, limit_ms: u64) {
         self.limit_ms = limit_ms;
     }
 
-    /// It promises for no longer than this.
+    /// Returns the maximum length of a promise.
     pub(crate) fn limit_ms(&self) -> u64 {
         self.limit_ms
     }
 
-    /// When the last of all its promises ends, or ended.
+    /// Returns when the last of this voter's promises ends, or ended.
     pub(super) fn last_until(&self) -> Mono {
         let promised = self.nodes.values().map(|given| given.promised_until);
         promised.fold(self.forgotten_until, Mono::max)
     }
 
-    /// For how long it supports nobody who takes over from this node, which asked for so much and counts by this list of
-    /// voters; 0 when it refuses, or knows of a newer list than the node.
+    /// Promises not to support a takeover from a node, and returns the promised duration, at most
+    /// `wanted_ms`. Returns 0 while the voter refuses the node, has only just started, or knows a
+    /// newer voter configuration than the node.
     pub(crate) fn promise(
         &mut self,
         now: Mono,
@@ -96,7 +98,8 @@ impl Voter {
         ms
     }
 
-    /// Refuses a node from now on, for one length of a refusal; returns when its last promise ends, or ended.
+    /// Refuses a node for one refusal length from now. Returns when the last promise to it ends, or
+    /// ended.
     pub(crate) fn refuse(&mut self, now: Mono, node: NodeId) -> Mono {
         let given = self.nodes.entry(node).or_default();
         given.refused_until = now.plus(self.lengths.refusal_ms);
@@ -106,7 +109,7 @@ impl Voter {
         }
     }
 
-    /// When the last promise to a node ends, or ended.
+    /// Returns when the last promise to a node ends, or ended.
     pub(crate) fn promised_until(&self, node: NodeId) -> Mono {
         let given = self.nodes.get(&node).map(|given| given.promised_until);
         given.map_or(self.forgotten_until, |until| {
@@ -114,7 +117,7 @@ impl Voter {
         })
     }
 
-    /// For the search: each moment that is kept.
+    /// Visits every stored timestamp, for the model checker.
     #[cfg(test)]
     pub(super) fn each_moment(&mut self, change: &mut impl FnMut(&mut Mono, super::Past)) {
         change(&mut self.forgotten_until, super::Past::Ended);

@@ -1,11 +1,11 @@
-//! The same machines, with leases that the voters promise.
+//! Tests for quorum leases.
 
 use super::*;
 use crate::terms::Disks;
 
 const SECOND: u64 = 1_000;
 
-/// A cluster that has used promises for long.
+/// Returns a cluster that has used quorum leases for a long time.
 fn promising(n: u32) -> World {
     let mut w = World::new(n);
     for id in 1..=n {
@@ -44,7 +44,7 @@ impl World {
 }
 
 #[test]
-fn leases_outlast_a_leader_and_all_elections_that_fail() {
+fn leases_survive_leader_loss_and_failed_elections() {
     let mut w = promising(3);
     w.isolate(1);
     for term in 2..40 {
@@ -66,7 +66,7 @@ fn leases_outlast_a_leader_and_all_elections_that_fail() {
 }
 
 #[test]
-fn a_new_leader_knows_of_the_old_one_only_when_that_knows_of_it() {
+fn new_leader_reports_old_leader_alive_only_in_new_term() {
     let mut w = promising(3);
     w.stopped.insert(1);
     w.elect(2, 2, &[2, 3]);
@@ -84,7 +84,7 @@ fn a_new_leader_knows_of_the_old_one_only_when_that_knows_of_it() {
 }
 
 #[test]
-fn a_lost_leader_is_proven_to_have_stopped_as_soon_as_a_lost_follower() {
+fn lost_leader_expires_as_soon_as_lost_follower() {
     let after = |victim: u32| {
         let mut w = promising(3);
         w.isolate(victim);
@@ -110,7 +110,7 @@ fn a_lost_leader_is_proven_to_have_stopped_as_soon_as_a_lost_follower() {
 }
 
 #[test]
-fn where_a_fence_device_proves_a_loss_a_lease_outlasts_a_switch_that_starts_anew() {
+fn lease_with_fence_device_outlasts_switch_reboot() {
     let mut w = promising(3);
     for id in 1..=3 {
         w.step(id, Event::Fenced(true));
@@ -130,7 +130,7 @@ fn where_a_fence_device_proves_a_loss_a_lease_outlasts_a_switch_that_starts_anew
             "a leader without majority judges nobody"
         );
     }
-    // Should fencing be switched off now, the long lease that is held still counts.
+    // If fencing is disabled now, the long lease that is still held must be waited for.
     w.isolate(3);
     w.step(1, Event::Fenced(false));
     w.run(15 * SECOND);
@@ -139,7 +139,7 @@ fn where_a_fence_device_proves_a_loss_a_lease_outlasts_a_switch_that_starts_anew
 }
 
 #[test]
-fn a_cluster_learns_of_promises_one_node_after_the_other() {
+fn nodes_switch_to_quorum_leases_in_any_order() {
     for order in [[1, 2, 3], [3, 2, 1], [2, 3, 1]] {
         let mut w = World::new(3);
         w.elect(1, 1, &[1, 2, 3]);
@@ -163,7 +163,7 @@ fn a_cluster_learns_of_promises_one_node_after_the_other() {
 }
 
 #[test]
-fn a_lease_granted_before_there_were_promises_is_waited_for() {
+fn leader_granted_lease_is_awaited_after_switch() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(SECOND);
@@ -178,7 +178,7 @@ fn a_lease_granted_before_there_were_promises_is_waited_for() {
 }
 
 #[test]
-fn a_dead_life_that_speaks_is_told_so_by_every_voter() {
+fn every_voter_notifies_fenced_incarnation() {
     let mut w = promising(3);
     w.cut.insert((1, 3));
     w.step(1, Event::Condemned(NodeId(3), 300));
@@ -193,7 +193,7 @@ fn a_dead_life_that_speaks_is_told_so_by_every_voter() {
 }
 
 #[test]
-fn a_node_with_a_slower_profile_is_waited_for_by_its_own_times() {
+fn node_with_slower_profile_gets_its_own_timeouts() {
     let mut w = World::new(3);
     w.nodes[2] = Machine::new(NodeId(3), 300, Timing::WAN);
     for id in 1..=3 {
@@ -211,7 +211,7 @@ fn a_node_with_a_slower_profile_is_waited_for_by_its_own_times() {
 }
 
 #[test]
-fn what_a_node_said_to_any_majority_last_counts_for_the_next_leader() {
+fn leader_learns_latest_expiry_policy_from_other_voters() {
     let keeps = |lets_go| Pledge {
         lets_go,
         watchdog_ms: 0,
@@ -220,7 +220,7 @@ fn what_a_node_said_to_any_majority_last_counts_for_the_next_leader() {
     let mut w = promising(3);
     w.step(3, Event::Pledge(keeps(true)));
     w.run(SECOND);
-    // Node 1 does not hear any more that node 3 would go on without a lease; node 2 does.
+    // Node 2 learns that node 3 would keep running without a lease; node 1 is cut off from node 3.
     w.cut.insert((1, 3));
     w.step(3, Event::Pledge(keeps(false)));
     w.run(300);
@@ -231,7 +231,7 @@ fn what_a_node_said_to_any_majority_last_counts_for_the_next_leader() {
 }
 
 #[test]
-fn a_voter_that_was_restarted_costs_nobody_a_lease() {
+fn voter_restart_costs_no_node_its_lease() {
     let mut w = promising(3);
     w.nodes[1] = Machine::new(NodeId(2), 201, T);
     w.step(2, Event::Level(2));
@@ -239,7 +239,7 @@ fn a_voter_that_was_restarted_costs_nobody_a_lease() {
     w.run(5 * SECOND);
     assert_eq!((w.lost(1), w.lost(3)), (None, None));
     assert!(w.held(2));
-    // Its machine has lost power meanwhile: what it promised before is waited for.
+    // The voter lost power and has no note, so its earlier promises must be waited for.
     let mut w = promising(3);
     w.nodes[1] = Machine::new(NodeId(2), 201, T);
     w.step(2, Event::Level(2));
@@ -252,7 +252,7 @@ fn a_voter_that_was_restarted_costs_nobody_a_lease() {
 }
 
 #[test]
-fn who_was_restarted_and_has_its_note_keeps_nobody_waiting() {
+fn restarted_voter_with_note_does_not_delay_recovery() {
     let mut w = promising(3);
     let roll = Roll { term: 1, index: 9 };
     for id in 1..=3 {
@@ -279,7 +279,7 @@ fn who_was_restarted_and_has_its_note_keeps_nobody_waiting() {
 }
 
 #[test]
-fn a_voter_promises_for_long_when_its_disk_says_so() {
+fn voter_makes_long_promises_once_limit_is_persisted() {
     let mut w = promising(3);
     w.run(12 * SECOND);
     assert_eq!(w.notes[&1].longest_ms, T.lease_ms);
@@ -293,7 +293,7 @@ fn a_voter_promises_for_long_when_its_disk_says_so() {
 }
 
 #[test]
-fn a_node_that_is_alone_has_its_lease_at_once() {
+fn sole_voter_gets_its_lease_immediately() {
     let mut w = World::new(1);
     w.step(1, Event::Level(2));
     w.elect(1, 1, &[1]);
@@ -302,7 +302,7 @@ fn a_node_that_is_alone_has_its_lease_at_once() {
 }
 
 #[test]
-fn a_node_whose_list_of_voters_is_outdated_gets_no_promise_until_it_has_the_new_one() {
+fn node_with_outdated_voter_configuration_gets_no_promise() {
     let mut w = promising(3);
     let roll = Roll { term: 1, index: 9 };
     for id in [1, 2] {

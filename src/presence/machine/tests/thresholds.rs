@@ -4,7 +4,7 @@ use super::*;
 
 const LOSS_MS: u64 = 5_000;
 
-/// Three nodes that have run for long; node 1 leads.
+/// Returns three nodes that have run for a long time, led by node 1.
 fn settled() -> World {
     let mut w = World::new(3);
     for id in 1..=3 {
@@ -64,7 +64,7 @@ fn a_silent_node_is_suspected_then_lost_then_past_its_lease() {
 }
 
 #[test]
-fn after_a_long_blackout_nobody_is_blamed() {
+fn long_network_outage_causes_no_node_loss() {
     let mut w = settled();
     (1..=3).for_each(|id| w.isolate(id));
     w.run(30_000);
@@ -132,7 +132,7 @@ fn a_node_whose_log_is_stalled_learns_the_voters_from_lease_replies() {
 }
 
 #[test]
-fn a_leader_without_a_vote_judges_nobody() {
+fn non_voting_leader_suspects_no_peer() {
     let mut w = settled();
     for id in 1..=3 {
         let event = Event::Leadership {
