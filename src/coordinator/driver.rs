@@ -134,7 +134,7 @@ fn start_planner(
                     let text = panic.downcast_ref::<String>().map(String::as_str);
                     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
                     let why = text.unwrap_or("no message").to_owned();
-                    tracing::error!("the policy panicked, so nothing is scheduled: {why}");
+                    tracing::error!("the policy engine panicked, so nothing is scheduled: {why}");
                     Event::PlanFailed { plan, why }
                 }
             };
@@ -144,7 +144,7 @@ fn start_planner(
     });
     if let Err(e) = spawned {
         // The first plan request then terminates the coordinator, and with it the daemon.
-        tracing::error!("failed to start the policy's thread: {e}");
+        tracing::error!("failed to start the policy engine thread: {e}");
     }
     plans
 }

@@ -325,13 +325,13 @@ impl Machine {
         match authority {
             Authority::None => {}
             Authority::Leader(term) => {
-                effects.push(Effect::Say(format!("coordinates from term {term} on")));
+                effects.push(Effect::Say(format!("this node became DC in term {term}")));
                 self.lead(effects);
                 self.want(Asked::News);
             }
             Authority::Alone(_) => {
                 effects.push(Effect::Say(
-                    "has lost touch with the majority: follows no-quorum-policy alone".into(),
+                    "quorum lost: applying no-quorum-policy locally".into(),
                 ));
                 self.want(Asked::News);
             }
@@ -467,7 +467,7 @@ impl Machine {
             let at = now.plus(wait_ms);
             self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
             effects.push(Effect::Say(format!(
-                "the same plan again, and nothing else happened: done once more in {} s: {}",
+                "transition made no progress; retrying in {} s: {}",
                 wait_ms / 1000,
                 describe(&graph)
             )));

@@ -102,16 +102,16 @@ impl Machine {
                 Some(Peer::Alive { .. }) | None,
                 Peer::Suspect { heard: true } | Peer::Silent { heard: true },
             ) => {
-                effects.push(Effect::Say(format!("does not hear {name} any more")));
+                effects.push(Effect::Say(format!("heartbeat timed out for node {name}")));
             }
             (Some(Peer::Suspect { .. } | Peer::Silent { .. }), Peer::Expired) => {
-                effects.push(Effect::Say(format!("the lease of {name} has run out")));
+                effects.push(Effect::Say(format!("the lease of node {name} has expired")));
             }
             (
                 Some(Peer::Suspect { .. } | Peer::Silent { .. } | Peer::Expired),
                 Peer::Alive { .. },
             ) => {
-                effects.push(Effect::Say(format!("hears {name} again")));
+                effects.push(Effect::Say(format!("heartbeats from node {name} resumed")));
             }
             _ => {}
         }
@@ -356,7 +356,9 @@ impl Machine {
                 _ if already => {}
                 (Wanted::Here(_), _) => effects.push(Effect::Say(format!("{name} joins"))),
                 _ if state.is_some_and(join::asks_to_leave) => {
-                    effects.push(Effect::Say(format!("{name} is gone, as it asked to be")));
+                    effects.push(Effect::Say(format!(
+                        "{name} left the cluster after requesting shutdown"
+                    )));
                 }
                 (_, Some(proven)) => {
                     effects.push(Effect::Say(format!("{name} is lost (proof: {proven})")));

@@ -151,8 +151,9 @@ impl Machine {
         if let Some(remote) = remote::may_run_on(&self.cib, &action) {
             let there = action.node.as_ref().map(|n| n.name.to_string());
             effects.push(Effect::Say(format!(
-                "{} is not carried out on {}: the resource may run on remote node {remote}, whose loss is not proven; \
-                 configure fencing, or switch it off and say so (`stonith_admin --confirm {remote}`)",
+                "skipped {} on {}: the resource may be active on remote node {remote}, whose loss \
+                 is not proven; configure fencing, or power the node off and confirm with \
+                 `stonith_admin --confirm {remote}`",
                 action.key,
                 there.unwrap_or_default(),
             )));
@@ -174,7 +175,11 @@ impl Machine {
         };
         let alone = matches!(self.authority, Authority::Alone(_));
         if alone && node != self.settings.me {
-            self.fail(action.id, "no quorum: other nodes take no orders", effects);
+            self.fail(
+                action.id,
+                "no quorum: cannot send commands to other nodes",
+                effects,
+            );
             return;
         }
         let (term, timeout_ms) = (self.term(), timeout_ms(&action));
@@ -203,7 +208,7 @@ impl Machine {
         match (&action.task, node) {
             (Task::Fence, Some(target)) => {
                 if matches!(self.authority, Authority::Alone(_)) {
-                    self.fail(action.id, "no quorum: nobody is fenced", effects);
+                    self.fail(action.id, "no quorum: fencing is not allowed", effects);
                     return;
                 }
                 let shot = Shot {
@@ -216,7 +221,9 @@ impl Machine {
                 t.shots.insert(action.id, shot);
                 let timeout_ms = t.walk.graph.fencing_timeout.ms;
                 let what = action.fencing_op().unwrap_or(FenceAction::Reboot);
-                effects.push(Effect::Say(format!("fences {target} ({what})")));
+                effects.push(Effect::Say(format!(
+                    "requesting fencing of node {target} ({what})"
+                )));
                 effects.push(Effect::Fence {
                     key,
                     term: self.term(),
@@ -243,7 +250,7 @@ impl Machine {
                 let at = place(action).and_then(|name| self.id_of(name));
                 let alone = matches!(self.authority, Authority::Alone(_));
                 if alone && at != Some(self.settings.me) {
-                    let why = format!("no quorum: {name} is not asked to forget {rsc}");
+                    let why = format!("no quorum: cannot delete the history of {rsc} on {name}");
                     self.fail(action.id, &why, effects);
                     return;
                 }
@@ -392,7 +399,7 @@ impl Machine {
             Ok(by) if entry != shot.entry && entry != shot.life => {
                 let name = &node.name;
                 effects.push(Effect::Say(format!(
-                    "{name} was fenced by {by}, and is back in another life"
+                    "{name} was fenced by {by} and has rejoined with a new incarnation"
                 )));
                 self.fencing_failures.remove(name);
                 self.confirm(id);
