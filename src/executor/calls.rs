@@ -44,7 +44,7 @@ impl Calls {
             Ok(()) => self.reserved = next,
             Err(error) => tracing::error!(
                 file = %self.file.display(), %error,
-                "failed to keep the call counter; after a restart numbers may repeat"
+                "failed to save the call id counter; call ids may repeat after a restart"
             ),
         }
     }

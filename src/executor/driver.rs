@@ -200,10 +200,7 @@ pub(crate) fn start_with_register(
         + process::kill_leftovers(&register);
     let (local, steps) = (Arc::<Local>::default(), Arc::<AtomicU64>::default());
     if killed > 0 {
-        tracing::warn!(
-            killed,
-            "agents of the daemon before this one were still running; killed"
-        );
+        tracing::warn!(killed, "killed agents left running by the previous daemon");
     }
     let said = Arc::<Said>::default();
     let (calls, first) = Calls::open(config.state_dir.join("call-id"), config.last_call);
@@ -257,7 +254,7 @@ fn prepare(config: &Config) {
     ] {
         let made = std::fs::create_dir_all(dir);
         if let Err(error) = made {
-            tracing::error!(dir = %dir.display(), %error, "failed to make a directory for agents");
+            tracing::error!(dir = %dir.display(), %error, "failed to create a directory for agents");
         }
     }
     let mut state = vec![&*agents];
@@ -267,7 +264,7 @@ fn prepare(config: &Config) {
         state.push(&config.place.rsctmp);
     }
     if let Err(error) = super::boot::empty_after_boot(&state, &config.run_dir.join("boot-id")) {
-        tracing::error!(dir = %config.run_dir.display(), %error, "failed to forget what ran before the last boot");
+        tracing::error!(dir = %config.run_dir.display(), %error, "failed to remove agent state from the previous boot");
     }
 }
 
@@ -367,7 +364,9 @@ impl Shell {
                 }
                 Effect::ReadMetadata(agent) => self.metadata(agent),
 
-                Effect::Refused(op, why) => tracing::warn!(%op, %why, "order refused"),
+                Effect::Refused(op, why) => {
+                    tracing::warn!(%op, %why, "executor rejected a command")
+                }
                 Effect::KillGroup(rsc) => left.push(rsc),
                 Effect::MayRun(stop) => {
                     self.local.set_may_run(&stop.rsc, true);
@@ -478,7 +477,8 @@ impl Shell {
             let metadata = match read_metadata(&place, &agent).await {
                 Ok(metadata) => Some(Arc::new(metadata)),
                 Err(error) => {
-                    tracing::info!(%agent, %error, "no metadata; recorded without its digests");
+                    tracing::info!(%agent, %error, "failed to read agent metadata; recording results without restart and \
+                         secure digests");
                     None
                 }
             };
@@ -512,7 +512,7 @@ pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, of: Vec<&
         all: (ocf::NODE_MARK, node.as_str()),
         each: ("OCF_RESOURCE_INSTANCE", of),
     });
-    tracing::warn!(resources, killed, "killed what was left of resources");
+    tracing::warn!(resources, killed, "killed leftover resource processes");
 }
 
 /// Identifies a version of a file.
@@ -572,8 +572,8 @@ async fn guarded(first: Option<(Guard, Invocation)>, limit_ms: u64) -> Result<()
     while !guard.0(&stop.rsc, Some(&stop)) {
         if Mono::now() >= until {
             return Err(
-                "the guard of this node (systole guard) does not answer, so nothing is started here: \
-                 see its messages in the log"
+                "start refused: the guard of this node (systole guard) is not responding; see its \
+                 messages in the log"
                     .to_owned(),
             );
         }
@@ -722,7 +722,7 @@ fn not_found(call: &Invocation, error: &NotFound) -> Outcome {
         NotFound::Unsafe(_) => (ExecStatus::Error, OcfExit::INSUFFICIENT_PRIV),
         NotFound::Class(_) => (ExecStatus::NotSupported, OcfExit::UNIMPLEMENTED),
     };
-    tracing::warn!(rsc = %call.rsc, task = %call.task, %error, "agent cannot be run");
+    tracing::warn!(rsc = %call.rsc, task = %call.task, %error, "failed to run agent");
     Outcome::failed(status, rc, error.to_string())
 }
 
@@ -748,15 +748,15 @@ fn log_failure(words: &Words) {
 fn log_output(call: &Invocation, ended: &process::Ended) {
     let (rsc, task, ms) = (&call.rsc, &call.task, ended.run_ms);
     match &ended.how {
-        How::Exited(0) => tracing::debug!(%rsc, %task, ms, "agent done"),
-        how => tracing::debug!(%rsc, %task, ms, ?how, "agent ended"),
+        How::Exited(0) => tracing::debug!(%rsc, %task, ms, "agent succeeded"),
+        how => tracing::debug!(%rsc, %task, ms, ?how, "agent finished"),
     }
     for (stream, captured) in [("stdout", &ended.stdout), ("stderr", &ended.stderr)] {
         if !captured.is_empty() {
-            tracing::debug!(%rsc, %task, stream, text = captured.text().trim_end(), "agent said");
+            tracing::debug!(%rsc, %task, stream, text = captured.text().trim_end(), "agent output");
         }
         if captured.truncated() {
-            tracing::warn!(%rsc, %task, stream, "agent prints a lot; its output was truncated");
+            tracing::warn!(%rsc, %task, stream, "agent output exceeded the size limit and was truncated");
         }
     }
 }
@@ -764,7 +764,8 @@ fn log_output(call: &Invocation, ended: &process::Ended) {
 /// Reads and parses an agent's metadata.
 async fn read_metadata(place: &Place, agent: &AgentName) -> Result<Metadata, String> {
     let text = metadata_text(place, agent).await?;
-    metadata::parse(&text).map_err(|error| format!("its meta-data is not readable: {error}"))
+    metadata::parse(&text)
+        .map_err(|error| format!("failed to parse the agent's meta-data: {error}"))
 }
 
 /// Built-in metadata for remote node connections, which have no agent.
@@ -822,9 +823,9 @@ pub async fn metadata_text(place: &Place, agent: &AgentName) -> Result<String, S
 fn describe(program: &Path, how: &How) -> String {
     let program = program.display();
     match how {
-        How::Exited(code) => format!("{program}: meta-data ended with {code}"),
+        How::Exited(code) => format!("{program}: meta-data exited with status {code}"),
         How::Signaled(signal) => format!("{program}: {}", process::signal_text(*signal)),
-        How::TimedOut | How::Stopped => format!("{program}: meta-data did not end in time"),
+        How::TimedOut | How::Stopped => format!("{program}: meta-data timed out"),
         How::CannotExec(_, text) => format!("{program}: {text}"),
     }
 }

@@ -495,7 +495,7 @@ impl Outcome {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// A newer term is known.
-    #[error("order of term {got}, but term {newest} is known: its coordinator is deposed")]
+    #[error("command has stale term {got} (current term: {newest}): its coordinator was deposed")]
     OldTerm {
         /// The command's term.
         got: Term,
@@ -503,19 +503,19 @@ pub enum Refusal {
         newest: Term,
     },
     /// The node is leaving the cluster.
-    #[error("this node is leaving the cluster and starts nothing any more")]
+    #[error("this node is leaving the cluster and rejects new starts")]
     Leaving,
     /// A queried operation is unknown to the node, or its failure was already reported.
-    #[error("nothing is under way here on that order, and nothing will be")]
+    #[error("the action is not pending on this node and will not be executed")]
     Unknown,
     /// The pending entry could not be written.
-    #[error("the operation could not be recorded before it runs, so it does not run")]
+    #[error("the operation could not be recorded as pending, so it was not executed")]
     NotRecorded,
     /// A stop ordered by an earlier coordinator was not yet recorded when this command was planned.
-    #[error("it was decided without knowing of {0}, which an earlier coordinator had ordered here")]
+    #[error("the action was planned before {0}, ordered by an earlier coordinator, was recorded")]
     Unaware(OpKey),
     /// The node lost contact with the cluster before the operation started.
-    #[error("the node lost touch with the cluster before it could begin")]
+    #[error("the node lost contact with the cluster before the action started")]
     CutOff,
 }
 

@@ -12,16 +12,18 @@ use super::Place;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotFound {
     /// The name could escape the agent directory.
-    #[error("'{0}' is not a name of an agent: letters, digits, '-', '_', '.', '@' and ':' are")]
+    #[error(
+        "'{0}' is not a valid agent name: use only letters, digits, '-', '_', '.', '@' and ':'"
+    )]
     BadName(String),
     /// The file does not exist.
     #[error("{}: No such file or directory", .0.display())]
     Missing(PathBuf),
     /// The file is world-writable, so running it as root would give any user root access.
-    #[error("{}: writable by everybody, so it is not run; chmod o-w it", .0.display())]
+    #[error("{}: refusing to run a world-writable agent; fix it with chmod o-w", .0.display())]
     Unsafe(PathBuf),
     /// The resource class is not supported.
-    #[error("class '{0}' is not supported: ocf, systemd, lsb, service and stonith are")]
+    #[error("class '{0}' is not supported: use ocf, systemd, lsb, service or stonith")]
     Class(String),
 }
 

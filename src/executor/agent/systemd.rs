@@ -83,7 +83,8 @@ pub async fn run(place: &Place, call: &Invocation, stop: impl Future<Output = ()
     let mut outcome = tokio::select! {
         outcome = act(place, call, &unit) => outcome.unwrap_or_else(|error| {
             let why = format!(
-                "systemd does not answer for {unit}: {error}; `systemctl status {unit}` shows whether it does for you"
+                "systemd request for {unit} failed: {error}; check that `systemctl status {unit}` \
+                 works"
             );
             Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why)
         }),
@@ -232,7 +233,7 @@ async fn unit<'a>(
 /// the unit is active.
 async fn load_error(unit: &UnitProxy<'_>, name: &str) -> zbus::Result<Option<Outcome>> {
     let why = match unit.load_state().await?.as_str() {
-        "not-found" => format!("unit {name} does not exist: `systemctl cat {name}` would show it"),
+        "not-found" => format!("unit {name} does not exist: check with `systemctl cat {name}`"),
         state @ ("bad-setting" | "error") => {
             format!("failed to load unit {name} ({state}): see `systemctl status {name}`")
         }
@@ -308,9 +309,7 @@ async fn monitor(
                 }));
             }
             Activity::Unknown => {
-                let why = format!(
-                    "systemd says that {name} is `{state}`, which this program does not know"
-                );
+                let why = format!("systemd reports the unknown state `{state}` for unit {name}");
                 return Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why));
             }
         }

@@ -246,10 +246,10 @@ async fn reports_agents_that_cannot_be_run() {
     lab.agent("everybodys", "#!/bin/sh\n", 0o777);
     let (_, rc, reason) = lab.stop("everybodys", 5000).await;
     assert_eq!(rc, 4);
-    assert!(reason.ends_with("chmod o-w it"), "{reason}");
+    assert!(reason.ends_with("fix it with chmod o-w"), "{reason}");
     let (_, rc, reason) = lab.stop("../../../bin/true", 5000).await;
     assert!(
-        rc == 5 && reason.contains("is not a name of an agent"),
+        rc == 5 && reason.contains("is not a valid agent name"),
         "{reason}"
     );
 }

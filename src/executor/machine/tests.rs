@@ -471,8 +471,8 @@ fn leaving_rejects_starts_and_kill_all_kills_agents() {
     play.at(1, Event::Leaving);
     assert_eq!(
         play.go(2, "b_start_0", ""),
-        "refused b_start_0: this node is leaving the cluster and starts nothing any more; \
-         not done 2: b_start_0: this node is leaving the cluster and starts nothing any more"
+        "refused b_start_0: this node is leaving the cluster and rejects new starts; \
+         not done 2: b_start_0: this node is leaving the cluster and rejects new starts"
     );
     assert_eq!(play.at(3, Event::KillAll), "kill 1; kill group a");
 }

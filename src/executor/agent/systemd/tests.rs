@@ -390,7 +390,10 @@ async fn reports_missing_unit_action_and_bus() {
     };
     let (status, rc, reason) = nowhere.run("web", "monitor").await;
     assert_eq!((status, rc), (ExecStatus::Error, 1));
-    assert!(reason.contains("systemd does not answer"), "{reason}");
+    assert!(
+        reason.contains("systemd request for web.service failed"),
+        "{reason}"
+    );
 }
 
 #[tokio::test]

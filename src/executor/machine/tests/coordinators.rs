@@ -58,13 +58,13 @@ fn commands_of_deposed_coordinator_never_start() {
     assert_eq!(play.go(1, "a_promote_0", ""), "");
     assert_eq!(
         play.at(2, Event::TermSeen(Term(2))),
-        "refused a_promote_0: order of term 1, but term 2 is known: its coordinator is deposed; \
+        "refused a_promote_0: command has stale term 1 (current term: 2): its coordinator was deposed; \
          withdrawn a_promote_0 2"
     );
     let old = play.order(1, "b_start_0", "");
     assert!(
         play.at(3, old)
-            .starts_with("refused b_start_0: order of term 1")
+            .starts_with("refused b_start_0: command has stale term 1")
     );
     let new = play.order(2, "b_start_0", "");
     assert_eq!(play.at(4, new), "run 2 b start");
@@ -87,9 +87,7 @@ fn start_planned_before_stop_was_recorded_is_rejected() {
     assert_eq!(play.at(2, start), "", "it may need web");
     assert_eq!(
         play.at(3, Event::PendingWritten(2)),
-        "refused vip_start_0: it was decided without knowing of web_stop_0, which an earlier coordinator had ordered here; \
-         withdrawn vip_start_0 4; not done 4: vip_start_0: it was decided without knowing of web_stop_0, which an earlier \
-         coordinator had ordered here"
+        "refused vip_start_0: the action was planned before web_stop_0, ordered by an earlier coordinator, was recorded; withdrawn vip_start_0 4; not done 4: vip_start_0: the action was planned before web_stop_0, ordered by an earlier coordinator, was recorded"
     );
     let start = play.announced(2, "vip_start_0");
     assert_eq!(play.at(4, start), "pending vip_start_0 #5");
@@ -149,7 +147,7 @@ fn reports_outcome_of_queried_command() {
     let late = play.order(1, "b_start_0", "");
     assert_eq!(
         play.at(4, account(1, "b_start_0", 3)),
-        "withdrawn b_start_0 3; not done 3: b_start_0: nothing is under way here on that order, and nothing will be"
+        "withdrawn b_start_0 3; not done 3: b_start_0: the action is not pending on this node and will not be executed"
     );
     assert_eq!(play.at(5, late), "", "it has said that it will not");
 }
@@ -165,7 +163,7 @@ fn old_result_does_not_overwrite_newer_pending_entry() {
     let promote = play.announced(2, "a_promote_0");
     assert_eq!(play.at(3, promote), "pending a_promote_0 #2");
     // The coordinator gets a response and finds the outcome in the CIB.
-    let over = "withdrawn a_start_0 1; not done 1: a_start_0: nothing is under way here on that order, and nothing will be";
+    let over = "withdrawn a_start_0 1; not done 1: a_start_0: the action is not pending on this node and will not be executed";
     assert_eq!(play.at(4, account(2, "a_start_0", 1)), over);
     assert_eq!(play.at(5, Event::PendingWritten(2)), "run 2 a promote");
     assert_eq!(play.at(6, account(2, "a_start_0", 1)), over);
