@@ -57,7 +57,7 @@ pub(super) async fn run_until(
     let ended = process::run(spec, stop).await;
     let said = format!("{}\n{}", ended.stdout.text(), ended.stderr.text());
     tracing::debug!(
-        device = %run.device, action = run.action, how = ?ended.how, ms = ended.run_ms, "fence agent ended"
+        device = %run.device, action = run.action, how = ?ended.how, ms = ended.run_ms, "fence agent finished"
     );
     let result = outcome(&ended, &program, run.timeout_ms);
     // A list is read from standard output only. Failures and parameter validation may report on
@@ -80,7 +80,7 @@ async fn refusal(run: &AgentRun) -> Option<String> {
     let asked = tokio::task::spawn_blocking(move || slot::refusal(&call, slot::name_on));
     match tokio::time::timeout(limit, asked).await {
         Ok(Ok(refusal)) => refusal,
-        _ => Some("its disks do not answer here".to_owned()),
+        _ => Some("the SBD disks are not responding on this node".to_owned()),
     }
 }
 
@@ -124,7 +124,7 @@ fn find(place: &Place, agent: &str) -> std::result::Result<PathBuf, Failure> {
     let safe = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
     if !agent.chars().all(safe) || agent.starts_with('.') || agent.is_empty() {
         return Err(Failure::CannotRun(format!(
-            "'{agent}' is not a name of a fence agent"
+            "'{agent}' is not a valid fence agent name"
         )));
     }
     let all = place.agents.iter().map(|dir| dir.join(agent));
@@ -187,7 +187,10 @@ pub async fn features(place: &Place, agent: &str) -> std::result::Result<Feature
     let ended = process::run(spec, std::future::pending()).await;
     match outcome(&ended, &program, METADATA_TIMEOUT_MS) {
         Ok(0) => parse(&ended.stdout.text()),
-        Ok(code) => Err(format!("{}: metadata ended with {code}", program.display())),
+        Ok(code) => Err(format!(
+            "{}: metadata exited with status {code}",
+            program.display()
+        )),
         Err(failure) => Err(failure.to_string()),
     }
 }

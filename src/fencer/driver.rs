@@ -304,7 +304,7 @@ impl Shell {
         tokio::spawn(async move {
             let features = agent::features(&place, &agent).await;
             if let Err(error) = &features {
-                tracing::warn!(agent, error, "fence agent does not describe itself");
+                tracing::warn!(agent, error, "failed to read fence agent metadata");
             }
             let _ = ends.send(Event::Features(agent, features.ok()));
         });

@@ -404,7 +404,7 @@ impl Jobs {
             (Kind::Status, result) => result,
             (_, Ok(0)) if self.went_blind(at) => {
                 let why =
-                    "the node lives, and has lost sight of the disk on which its order stands";
+                    "the node is alive and has lost access to the disk that holds its poison pill";
                 Err(Failure::Failed(why.to_owned()))
             }
             (_, Ok(0)) => Ok(0),

@@ -202,7 +202,7 @@ impl Machine {
             self.term_seen(term, out);
         }
         if let Some(record) = self.just_done(now, &request) {
-            tracing::info!(target = %request.target, op = %record.op, "was fenced just now");
+            tracing::info!(target = %request.target, op = %record.op, "skipping fencing: the node was fenced within the tolerance period");
             let outcome = Outcome {
                 delegate: record.delegate,
                 result: Ok(()),
@@ -216,14 +216,14 @@ impl Machine {
                 && op.request.action == request.action
         };
         if let Some(running) = self.operations.iter_mut().find(same) {
-            tracing::info!(target = %request.target, op = %running.id, "fencing is under way already");
+            tracing::info!(target = %request.target, op = %running.id, "fencing request merged into an operation in progress");
             running.join(request);
             return;
         }
         let id = self.new_id();
         tracing::info!(
             target = %request.target, action = %request.action, client = request.client, op = %id,
-            "fencing begins"
+            "fencing operation started"
         );
         let levels = self.levels_for(&request.target);
         let same = |(name, _): &(&NodeName, &u64)| same_node(name, &request.target);
@@ -366,7 +366,8 @@ impl Machine {
                 }
                 if run.life != self.jobs.life && from != self.me {
                     // The request was delayed in transit, and its sender has replanned since.
-                    let text = "its fencer has begun a new life since it offered its devices";
+                    let text =
+                        "the peer's fencer restarted or lost its lease after offering its devices";
                     let answer = Answer::Ran(Err(Failure::Failed(text.to_owned())));
                     return out.send(&from, Message::Answer(run.ask, answer));
                 }
@@ -466,7 +467,7 @@ impl Machine {
                     tracing::info!(target = %op.request.target, op = %op.id, "{why}");
                 }
                 Err(why) => {
-                    tracing::error!(target = %op.request.target, op = %op.id, %why, "not fenced");
+                    tracing::error!(target = %op.request.target, op = %op.id, %why, "fencing failed");
                 }
             }
             if !record.is_withdrawn() {

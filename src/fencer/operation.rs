@@ -649,7 +649,7 @@ impl Operation {
         };
         tracing::warn!(
             target = %self.request.target, device = %step.device, %peer, %failure,
-            "a fence device did not work"
+            "fence device failed"
         );
         self.failed.insert((peer, step.device.clone()));
         let elsewhere = matches!(failure, Failure::Unreachable(_) | Failure::CannotRun(_));

@@ -23,8 +23,9 @@ pub(super) fn refusal(
     let Target { node, disks, .. } = run.target.as_ref().filter(|_| is_ours)?;
     if disks.is_empty() {
         return Some(format!(
-            "{node} does not say that it obeys its slot, so an order on a disk would prove nothing: give its systole.toml a \
-             [watchdog] and [sbd] devices = [\"...\"], and restart its daemon; `crm doctor` shows what is missing"
+            "{node} does not report that it watches its SBD slot, so a poison pill would prove \
+             nothing: add [watchdog] and [sbd] devices = [\"...\"] to its systole.toml and \
+             restart its daemon; `crm doctor` shows what is missing"
         ));
     }
     let param = |name: &str| {
@@ -35,7 +36,8 @@ pub(super) fn refusal(
         && !slot.eq_ignore_ascii_case(node.as_str())
     {
         return Some(format!(
-            "{} would write to the slot `{slot}`, and {node} obeys the slot `{node}`: take it out of pcmk_host_map",
+            "{} would write to the slot `{slot}`, but {node} watches the slot `{node}`: remove \
+             the node from pcmk_host_map",
             run.device
         ));
     }
@@ -47,8 +49,8 @@ pub(super) fn refusal(
     let written = name_on(&devices);
     (!are_read(*disks, &written)).then(|| {
         format!(
-            "{} writes to {}, and these are not the disks on which {node} obeys its slot ({disks}): name the same ones in its \
-             parameter `devices` and in systole.toml",
+            "{} writes to {}, which are not the disks on which {node} watches its slot ({disks}): \
+             list the same disks in its `devices` parameter and in systole.toml",
             run.device,
             devices.join(", ")
         )
@@ -73,7 +75,8 @@ pub(super) fn name_on(devices: &[&str]) -> Vec<Option<Uuid>> {
     let devices: Vec<PathBuf> = devices.iter().map(PathBuf::from).collect();
     let headers = sbd::read_headers(&devices, sbd::IO_TIMEOUT).into_iter();
     let uuids = headers.map(|header| {
-        let header = header.inspect_err(|e| tracing::warn!("fencing by shared disks: {e}"));
+        let header = header
+            .inspect_err(|e| tracing::warn!("failed to read an SBD disk header for fencing: {e}"));
         header.ok()?.uuid
     });
     uuids.collect()
@@ -111,7 +114,7 @@ mod tests {
         let one = Disks::new([id(1)]);
         let three = Disks::new([id(1), id(2), id(3)]);
         for (disks, devices, expected) in [
-            (Disks::NONE, "/dev/1", Some("does not say")),
+            (Disks::NONE, "/dev/1", Some("does not report")),
             (one, "/dev/1", None),
             (one, "/dev/2", Some("not the disks")),
             (one, "/dev/x", Some("not the disks")),

@@ -71,7 +71,7 @@ impl Machine {
     pub(super) fn asked(&mut self, now: Now, ticket: Ticket, question: Question, out: &mut Out) {
         let reply = match question {
             Question::Fence { target, .. } => {
-                let why = format!("'{target}' is fenced by a command, not by a question");
+                let why = format!("cannot fence '{target}' through a query; use a fencing command");
                 Reply::Failed(Failure::CannotRun(why))
             }
             Question::Registered => Reply::Names(self.jobs.names()),

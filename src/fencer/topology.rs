@@ -52,7 +52,7 @@ fn matches_pattern(pattern: &str, target: &NodeName) -> bool {
     match regex {
         Ok(regex) => regex.is_match(target.as_str()),
         Err(error) => {
-            tracing::warn!(pattern, %error, "fencing level ignored: its pattern cannot be read");
+            tracing::warn!(pattern, %error, "fencing level ignored: invalid target pattern");
             false
         }
     }

@@ -204,7 +204,7 @@ pub enum Failure {
     #[error("fencer of {0} is not reachable")]
     Unreachable(NodeName),
     /// The request came from a deposed leader.
-    #[error("order of term {got}, but term {newest} is known")]
+    #[error("request has stale term {got} (current term: {newest})")]
     OldTerm {
         /// The request's term.
         got: Term,

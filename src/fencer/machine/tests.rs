@@ -432,14 +432,14 @@ fn requests_of_deposed_leader_are_rejected() {
     let log = net.log();
     assert_eq!(
         log,
-        "h1: done h3 failed: order of term 1, but term 2 is known"
+        "h1: done h3 failed: request has stale term 1 (current term: 2)"
     );
     net.at(5000);
     assert_eq!(net.log(), "", "nothing was run");
     net.fence("h1", "h3", Action::Off);
     let log = net.log();
     assert!(
-        log.contains("order of term 1, but term 2 is known"),
+        log.contains("request has stale term 1 (current term: 2)"),
         "{log}"
     );
 }
