@@ -106,7 +106,9 @@ impl Batch {
     /// Returns the actions whose results are lost if the write is rejected.
     pub(crate) fn unread(&self) -> impl Iterator<Item = (&TransitionKey, String)> {
         self.reports.iter().filter_map(|report| match report {
-            Report::Result(e) => Some((&e.key, format!("{}: its result was not accepted", e.op))),
+            Report::Result(e) => {
+                Some((&e.key, format!("{}: the cluster rejected its result", e.op)))
+            }
             _ => None,
         })
     }

@@ -20,7 +20,8 @@ impl Machine {
     ) {
         use coordinator::Effect as Wanted;
         if effect.needs_authority() && self.unheard > 0 {
-            let text = format!("decided under an authority that is gone: {effect:?}");
+            let text =
+                format!("discarded a coordinator effect from a previous authority: {effect:?}");
             effects.push(Effect::Say(tracing::Level::DEBUG, text));
             return;
         }
@@ -62,7 +63,8 @@ impl Machine {
             }
             Wanted::Write(id, command) => self.write(now, id, command, effects),
             Wanted::Settled { transition } => {
-                let text = format!("nothing to do after transition {transition}");
+                let text =
+                    format!("nothing to do after transition {transition}: the cluster is stable");
                 effects.push(Effect::Say(tracing::Level::INFO, text));
             }
             Wanted::Say(text) => effects.push(Effect::Say(tracing::Level::INFO, text)),
@@ -73,7 +75,7 @@ impl Machine {
     fn order(&self, node: NodeId, order: &coordinator::Order, effects: &mut Vec<Effect>) {
         let Some(command) = convert::executor_command(order) else {
             let key = &order.action.key;
-            let text = format!("action {key} is nothing that an executor can do");
+            let text = format!("action {key} cannot be run by an executor");
             effects.push(Effect::Say(tracing::Level::ERROR, text));
             return;
         };
@@ -179,7 +181,7 @@ impl Machine {
             effects.push(Effect::Coordinator(done));
         }
         for (key, why) in reports::not_done(&reports) {
-            let text = format!("not carried out: {why}");
+            let text = format!("action was not executed: {why}");
             effects.push(Effect::Say(tracing::Level::INFO, text));
             effects.push(Effect::NotDone {
                 key: key.clone(),
@@ -200,7 +202,7 @@ impl Machine {
             let command = self.signed(now, command);
             let written = self.write_overlay(now, &command, effects);
             if let Err(why) = &written {
-                let text = format!("a result could not be recorded: {why}");
+                let text = format!("failed to record an operation result: {why}");
                 effects.push(Effect::Say(tracing::Level::ERROR, text));
             }
             let told = batch.confirmations(written.is_ok());

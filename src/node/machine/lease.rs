@@ -36,7 +36,7 @@ impl Machine {
                 effects.push(Effect::Executor(lease));
                 let taken = !self.knowledge.leaving_alone;
                 effects.push(Effect::TakeOrders(taken));
-                effects.push(say(tracing::Level::INFO, "holds a run lease"));
+                effects.push(say(tracing::Level::INFO, "this node now holds a run lease"));
             }
             presence::Effect::LeaseLost(at) => {
                 self.knowledge.held = Some(false);
@@ -45,7 +45,10 @@ impl Machine {
                 self.lost_at = Some(at).filter(|_| self.takeover.is_none() || is_cut_short);
                 effects.push(Effect::TakeOrders(false));
                 effects.push(Effect::Fencer(fencer::Event::LeaseLost));
-                effects.push(say(tracing::Level::WARN, "the run lease has run out"));
+                effects.push(say(
+                    tracing::Level::WARN,
+                    "this node's run lease has expired",
+                ));
             }
             presence::Effect::Peer(id, state) => {
                 let peer = coordinator::Event::Peer(id, convert::peer(state));
@@ -62,10 +65,16 @@ impl Machine {
                 effects.push(Effect::Coordinator(pledged));
             }
             presence::Effect::Majority(true) => {
-                effects.push(say(tracing::Level::DEBUG, "a majority follows"));
+                effects.push(say(
+                    tracing::Level::DEBUG,
+                    "the leader has contact with a majority of voters",
+                ));
             }
             presence::Effect::Majority(false) => {
-                effects.push(say(tracing::Level::WARN, "no majority follows any more"));
+                effects.push(say(
+                    tracing::Level::WARN,
+                    "quorum lost: the leader has no contact with a majority of voters",
+                ));
             }
             // The lease driver handles these itself.
             presence::Effect::Ask(..)
@@ -94,7 +103,8 @@ impl Machine {
             .is_some_and(|at| now.mono >= at.plus(deadline_ms));
         if due && !self.killed && active && !self.keeps(now) {
             self.killed = true;
-            let why = "the stop deadline is near: killing what has not stopped";
+            let why =
+                "the stop deadline is about to expire: killing resources that have not stopped";
             effects.push(Effect::Say(tracing::Level::ERROR, why.into()));
             effects.push(Effect::Executor(executor::Event::KillAll));
         }
