@@ -6,10 +6,13 @@ use super::lab::Lab;
 pub(super) const LEASE_LOST: &str = "a lease was lost";
 /// Log fragments that indicate a suspected failure, each with its label.
 const SUSPICIONS: [(&str, &str); 7] = [
-    ("does not hear ", "a node was declared unresponsive"),
-    ("coordinates from term ", "an election"),
-    ("the run lease has run out", LEASE_LOST),
-    ("has lost touch with the majority", "a node lost quorum"),
+    (
+        "heartbeat timed out for node ",
+        "a node was declared unresponsive",
+    ),
+    ("became DC in term ", "an election"),
+    ("run lease has expired", LEASE_LOST),
+    ("applying no-quorum-policy locally", "a node lost quorum"),
     ("resources in time: killed it", "a guard killed a daemon"),
     ("a disk write in ", "a disk was declared hung"),
     ("Event failed", "an operation failed"),
@@ -62,8 +65,8 @@ mod tests {
 
     #[test]
     fn finds_suspicions_in_daemon_log() {
-        let log = "12:00:00Z  INFO vip_monitor_5000 on n1: OK (2 ms)\n12:00:01Z  INFO does not hear n2 any more\n\
-                   12:00:02Z  INFO coordinates from term 4 on\n";
+        let log = "12:00:00Z  INFO vip_monitor_5000 on n1: OK (2 ms)\n12:00:01Z  INFO heartbeat timed out for node n2\n\
+                   12:00:02Z  INFO became DC in term 4\n";
         let found: Vec<String> = suspicions(log).collect();
         assert_eq!(found.len(), 2, "{found:?}");
         assert!(found[0].starts_with("a node was declared unresponsive"));

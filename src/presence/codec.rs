@@ -140,7 +140,7 @@ pub(super) async fn receive<T: Form>(from: &mut (impl AsyncReadExt + Unpin)) -> 
 }
 
 fn too_long(length: usize) -> io::Error {
-    io::Error::other(format!("a presence message of {length} bytes"))
+    io::Error::other(format!("lease message is too long ({length} bytes)"))
 }
 
 fn from_question(question: &Question) -> lease::Question {

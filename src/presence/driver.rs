@@ -139,7 +139,7 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
         .spawn(move || {
             // The lease must be renewed even under high load.
             if let Err(e) = crate::process::favour_this_thread() {
-                tracing::debug!("presence runs without realtime scheduling: {e}");
+                tracing::debug!("the lease thread runs without realtime scheduling: {e}");
             }
             let runtime = match tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -147,7 +147,10 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
             {
                 Ok(runtime) => runtime,
                 Err(e) => {
-                    tracing::error!("presence has no runtime, so this node holds no lease: {e}");
+                    tracing::error!(
+                        "failed to start the lease thread's runtime, so this node cannot hold a \
+                         lease: {e}"
+                    );
                     return;
                 }
             };
@@ -261,9 +264,7 @@ async fn note_down(notebook: Notebook, note: Note, events: mpsc::Sender<Event>) 
         match tokio::task::spawn_blocking(move || notebook.write(note)).await {
             Ok(Ok(())) => break,
             Ok(Err(e)) if !told => {
-                tracing::warn!(
-                    "failed to note for how long this node promises leases: {e}; it tries again"
-                );
+                tracing::warn!("failed to save this voter's maximum lease length: {e}; retrying");
                 told = true;
             }
             _ => {}

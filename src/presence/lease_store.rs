@@ -53,7 +53,7 @@ impl Notebook {
 
     fn unreadable(&self, why: &str) -> Option<Note> {
         let file = self.path.display();
-        tracing::warn!("{file} can't be read ({why}); it is written anew");
+        tracing::warn!("failed to read {file} ({why}); the file will be recreated");
         None
     }
 

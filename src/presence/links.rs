@@ -106,7 +106,7 @@ impl Entrances {
         match listener.and_then(TcpListener::from_std) {
             Ok(listener) => {
                 if self.told.remove(&address).is_some() {
-                    tracing::info!("listening for leases on {address} now");
+                    tracing::info!("now listening for leases on {address}");
                 }
                 let accepting = accept(listener, self.tls.clone(), self.events.clone());
                 let receiving = datagrams::serve(address, self.tls.clone(), self.events.clone());
@@ -138,7 +138,7 @@ async fn accept(listener: TcpListener, tls: Tls, events: mpsc::Sender<Event>) {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(e) => {
-                tracing::warn!("failed to accept a presence connection: {e}");
+                tracing::warn!("failed to accept a lease connection: {e}");
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             }
@@ -146,7 +146,7 @@ async fn accept(listener: TcpListener, tls: Tls, events: mpsc::Sender<Event>) {
         let (tls, events) = (tls.clone(), events.clone());
         tokio::task::spawn_local(async move {
             if let Err(e) = serve(stream, tls, events).await {
-                tracing::debug!("presence connection ended: {e}");
+                tracing::debug!("lease connection closed: {e}");
             }
         });
     }
@@ -161,12 +161,14 @@ async fn serve(
     let handshake = TlsAcceptor::from((tls.server)()).accept(stream);
     let stream = tokio::time::timeout(Duration::from_secs(2), handshake)
         .await
-        .map_err(|_| std::io::Error::other("no handshake within 2 s"))??;
+        .map_err(|_| std::io::Error::other("TLS handshake timed out after 2 s"))??;
     let certificate = stream.get_ref().1.peer_certificates();
     let certificate = certificate.and_then(|chain| chain.first()).cloned();
     let certificate =
-        certificate.ok_or_else(|| std::io::Error::other("no certificate was shown"))?;
-    let unbelieved = || std::io::Error::other("the certificate names no node, or is an old one");
+        certificate.ok_or_else(|| std::io::Error::other("the peer presented no certificate"))?;
+    let unbelieved = || {
+        std::io::Error::other("the peer's certificate belongs to no node or has been superseded")
+    };
     let mut revision = (tls.revision)();
     let node = (tls.peer_of)(&certificate).ok_or_else(unbelieved)?;
     let secret = Secret::export(stream.get_ref().1);
@@ -191,7 +193,7 @@ async fn serve(
             // The certificate, not the message, identifies the sender.
             if asked.node() != node {
                 return Err(std::io::Error::other(format!(
-                    "node {node} asked in the name of node {}",
+                    "node {node} sent a heartbeat claiming to be node {}",
                     asked.node()
                 )));
             }
@@ -245,7 +247,9 @@ pub(super) fn link(
             let stream = match connected {
                 Ok(Ok(stream)) => stream,
                 Ok(Err(e)) => {
-                    tracing::debug!("presence cannot reach node {to} at {address}: {e}");
+                    tracing::debug!(
+                        "failed to open a lease connection to node {to} at {address}: {e}"
+                    );
                     continue;
                 }
                 Err(_) => continue,
@@ -255,7 +259,9 @@ pub(super) fn link(
                     .connect(&secret, (to, address), events.clone())
                     .await
             {
-                tracing::debug!("no heartbeat datagrams to node {to} at {address}: {e}");
+                tracing::debug!(
+                    "failed to set up heartbeat datagrams to node {to} at {address}: {e}"
+                );
             }
             let (mut read, mut write) = tokio::io::split(stream);
             let events = events.clone();

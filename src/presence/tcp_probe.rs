@@ -30,7 +30,9 @@ pub(super) async fn watch(
     let end = Instant::now() + Duration::from_millis(timing.lease_ms);
     while Instant::now() < end {
         if !answers(&addresses, wait).await {
-            tracing::debug!("node {node} hung up, and its machine does not answer any more");
+            tracing::debug!(
+                "node {node} closed its connection and no longer responds to TCP probes"
+            );
             let _ = events.send(Event::Gone(node)).await;
             return;
         }

@@ -158,7 +158,7 @@ fn ends_who_obeys_its_slot_and_nobody_else() {
         .unwrap_err()
         .to_string();
     assert!(
-        refused.contains("host2 does not say that it obeys its slot"),
+        refused.contains("host2 does not report that it watches its SBD slot"),
         "{refused}"
     );
     assert!(lab.is_on("host2"));

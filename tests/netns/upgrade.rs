@@ -129,7 +129,9 @@ fn check(stage: &Stage<'_>, written: usize) {
     assert_eq!(stage.lab.switch_log(), [], "a host was fenced");
     for host in stage.lab.names() {
         let log = std::fs::read_to_string(stage.lab.log(&host, "daemon")).unwrap();
-        assert!(!log.contains("lease has run out"), "{host}\n{log}");
+        // The first wording is that of the releases.
+        let lost = ["lease has run out", "lease has expired"];
+        assert!(!lost.iter().any(|it| log.contains(it)), "{host}\n{log}");
     }
     let record = stage.prober.record();
     let silence = record.silence(record.answers[0].at_us, boot_us());

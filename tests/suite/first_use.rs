@@ -164,7 +164,7 @@ fn joining_learner_causes_no_lease_loss() {
     std::thread::sleep(Duration::from_secs(3));
     for n in 1..=4 {
         let log = cluster.file(&format!("log{n}"));
-        assert!(!log.contains("lease has run out"), "n{n}: {log}");
+        assert!(!log.contains("lease has expired"), "n{n}: {log}");
     }
 }
 
@@ -235,7 +235,7 @@ fn isolated_node_can_be_stopped() {
         cluster.daemons[n].wait().expect("it is ours");
     }
     cluster.eventually("n3 knows that it is cut off", |c| {
-        c.file("log3").contains("has lost touch with the majority")
+        c.file("log3").contains("applying no-quorum-policy locally")
     });
     let began = Instant::now();
     assert_eq!(
