@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::abort::{Abort, Completion};
+use super::cib_diff::{self, Entry, Seen};
 use super::join::{self, Proof, Wanted};
-use super::outcome::{self, Entry, Seen};
 use super::remote;
 use super::types::{Authority, Deed, Effect, Event, Lost, Order, Peer, Picture, Startup, WriteId};
 use super::walk::{Limits, Walk};
@@ -20,19 +20,19 @@ use crate::terms::{
     FenceAction, NodeId, NodeName, OpKey, Pledge, RscId, Term, TransitionKey, Verb,
 };
 
+mod backoff;
+mod dispatch;
 mod failure;
-mod gate;
-mod hold;
+mod foreign_operations;
 mod invariants;
 mod membership;
-mod perform;
+mod ownership_check;
 mod release;
-mod repeat;
 mod results;
 mod startup;
 
-use gate::Gate;
-use repeat::{Asked, Repeats};
+use backoff::{Asked, Repeats};
+use ownership_check::Gate;
 pub(crate) use startup::BOOT;
 
 /// Delay before replanning after a policy engine panic, so that another node can take over.
@@ -512,7 +512,7 @@ impl Machine {
         let cluster_delay = t.walk.graph.cluster_delay.ms;
         let fencing = t.walk.graph.fencing_timeout.ms;
         let deadline =
-            |action: &Action| now.plus(perform::patience(action, cluster_delay, fencing));
+            |action: &Action| now.plus(dispatch::patience(action, cluster_delay, fencing));
         loop {
             let State::Walking(t) = &mut self.state else {
                 return;

@@ -10,11 +10,11 @@
 //! drives the timers.
 
 mod abort;
+mod cib_diff;
 mod driver;
 mod join;
 mod machine;
 mod minority;
-mod outcome;
 pub(crate) mod ownership;
 mod remote;
 mod types;

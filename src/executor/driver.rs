@@ -19,7 +19,7 @@ use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, OpKey, RscId, Stand
 use super::agent::find::{self, NotFound};
 use super::agent::{Place, lsb, metadata, ocf, systemd};
 use super::agent_output::{self, Heard, Said, Words};
-use super::calls::Calls;
+use super::call_ids::Calls;
 use super::local::Local;
 use super::machine::{Machine, Now};
 use super::types::{

@@ -19,7 +19,7 @@ mod machine;
 mod recurring;
 
 pub mod agent;
-mod calls;
+mod call_ids;
 pub mod driver;
 
 pub use agent_output::{Heard, SAID, Said, Words};

@@ -8,7 +8,7 @@ use crate::process::{self, Ended, How, Spec};
 use crate::terms::{span, text};
 use crate::xml::{self, Element, Limits};
 
-use super::slot;
+use super::sbd_check;
 use super::types::{AgentRun, Device, Failure, Features};
 
 /// Paths and environment for fence agents.
@@ -73,11 +73,11 @@ pub(super) async fn run_until(
 /// Returns the reason why the agent must not run, if any. The check may read disks; a hung disk
 /// counts as unreadable.
 async fn refusal(run: &AgentRun) -> Option<String> {
-    if run.agent != slot::AGENT || run.target.is_none() {
+    if run.agent != sbd_check::AGENT || run.target.is_none() {
         return None;
     }
     let (call, limit) = (run.clone(), Duration::from_millis(run.timeout_ms));
-    let asked = tokio::task::spawn_blocking(move || slot::refusal(&call, slot::name_on));
+    let asked = tokio::task::spawn_blocking(move || sbd_check::refusal(&call, sbd_check::name_on));
     match tokio::time::timeout(limit, asked).await {
         Ok(Ok(refusal)) => refusal,
         _ => Some("the SBD disks are not responding on this node".to_owned()),
@@ -130,7 +130,7 @@ fn find(place: &Place, agent: &str) -> std::result::Result<PathBuf, Failure> {
     let all = place.agents.iter().map(|dir| dir.join(agent));
     let installed: Vec<PathBuf> = all.filter(|path| path.exists()).collect();
     // The distribution's fence_sbd runs `sbd`, which is another package. The built-in one comes last.
-    let works = |path: &&PathBuf| agent != slot::AGENT || path.with_file_name("sbd").exists();
+    let works = |path: &&PathBuf| agent != sbd_check::AGENT || path.with_file_name("sbd").exists();
     let found = installed.iter().find(works).or(installed.last()).cloned();
     found.ok_or_else(|| {
         let first = place
@@ -236,7 +236,7 @@ mod tests {
     #[test]
     fn the_built_in_fence_sbd_is_used_unless_sbd_is_installed() {
         let dirs = [(); 2].map(|()| tempfile::tempdir().expect("temporary directory"));
-        let [system, own] = dirs.each_ref().map(|dir| dir.path().join(slot::AGENT));
+        let [system, own] = dirs.each_ref().map(|dir| dir.path().join(sbd_check::AGENT));
         let place = Place {
             agents: dirs.iter().map(|dir| dir.path().to_owned()).collect(),
             path: String::new(),
@@ -245,9 +245,9 @@ mod tests {
         };
         std::fs::write(&system, "").expect("writable");
         std::fs::write(&own, "").expect("writable");
-        assert_eq!(find(&place, slot::AGENT), Ok(own));
+        assert_eq!(find(&place, sbd_check::AGENT), Ok(own));
         std::fs::write(system.with_file_name("sbd"), "").expect("writable");
-        assert_eq!(find(&place, slot::AGENT), Ok(system));
+        assert_eq!(find(&place, sbd_check::AGENT), Ok(system));
     }
 
     #[test]

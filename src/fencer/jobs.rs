@@ -17,7 +17,7 @@ use crate::terms::{Disks, NodeName, RscId, Term};
 use super::delay;
 use super::device::{Check, hosts};
 use super::operation::WATCHDOG_AGENT;
-use super::slot;
+use super::sbd_check;
 use super::step::{Now, Out};
 use super::types::{
     Action, AgentRun, Answer, AskId, Capability, Delay, Device, DeviceCall, DeviceVerb, Effect,
@@ -445,7 +445,7 @@ impl Jobs {
     fn went_blind(&self, job: usize) -> bool {
         let Job { device, ends, .. } = &self.jobs[job];
         let known = self.devices.get(device);
-        let by_disk = known.is_some_and(|known| known.device.agent == slot::AGENT);
+        let by_disk = known.is_some_and(|known| known.device.agent == sbd_check::AGENT);
         let said = ends
             .as_ref()
             .map(|target| (target.life, self.slot_of(&target.node)));

@@ -21,7 +21,7 @@ mod choose;
 mod delay;
 mod device;
 mod history;
-mod slot;
+mod sbd_check;
 mod topology;
 mod watchdog;
 
@@ -30,7 +30,7 @@ pub mod driver;
 
 pub use machine::Machine;
 pub use operation::{A_HUMAN, WATCHDOG_AGENT};
-pub use slot::AGENT as SBD_AGENT;
+pub use sbd_check::AGENT as SBD_AGENT;
 pub use step::Now;
 pub use tool_requests::NAME;
 pub use types::{

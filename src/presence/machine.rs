@@ -1,6 +1,6 @@
 //! State machine for failure detection and run leases. From cluster level 2 on, the voters promise
-//! leases directly (`promise/`, used in `machine/promised.rs`). Below that level, and with nodes of
-//! older releases, the leader grants them as follows.
+//! leases directly (`quorum_lease/`, used in `machine/voter_leases.rs`). Below that level, and with
+//! nodes of older releases, the leader grants them as follows.
 //!
 //! Every lease in the cluster derives from one point in time: the last at which the leader *knows*
 //! that a majority of voters still followed it. A node requests a renewal. The leader responds with

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
 
-use systole::cli::watch::{Answer, Case, graph_rows, in_older_words};
+use systole::cli::watch::{Answer, Case, in_older_words, rows};
 use systole::xml::{Element, write};
 
 use crate::checks::Problem;

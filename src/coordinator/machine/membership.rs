@@ -174,7 +174,7 @@ impl Machine {
     /// proof.
     fn fail_on(&mut self, id: NodeId, may_go_on: bool, effects: &mut Vec<Effect>) {
         let name = self.name_of(id);
-        let there = |a: &Action| perform::place(a).is_some_and(|place| *place == name);
+        let there = |a: &Action| dispatch::place(a).is_some_and(|place| *place == name);
         self.fail_where(there, &name, may_go_on, effects);
     }
 
@@ -237,7 +237,7 @@ impl Machine {
                 .filter(|a| a.kind == ActionKind::Resource);
             let forgets = |a: &&Action| a.task == Verb::Cancel || a.task == Verb::Delete;
             for action in orders.filter(|a| !forgets(a)) {
-                let node = perform::place(action).and_then(|name| self.id_of(name));
+                let node = dispatch::place(action).and_then(|name| self.id_of(name));
                 let (Some(node), Some(op)) = (node, action.op()) else {
                     continue;
                 };
@@ -277,7 +277,7 @@ impl Machine {
             .into_iter()
             .flat_map(|all| all.children());
         for rsc in resources {
-            let pending = |op| outcome::read_pending(rsc.id()?, op);
+            let pending = |op| cib_diff::read_pending(rsc.id()?, op);
             for entry in rsc.children().filter_map(pending) {
                 if self.given_up.values().any(|(_, key)| *key == entry.key) {
                     continue;

@@ -85,7 +85,7 @@ impl Machine {
             State::Walking(t) => t
                 .walk
                 .in_flight()
-                .any(|it| perform::place(it) == Some(&name)),
+                .any(|it| dispatch::place(it) == Some(&name)),
             State::Idle | State::Planning(_) => false,
         };
         in_flight

@@ -18,7 +18,7 @@ impl Machine {
         if self.is_blocked && !crate::coordinator::ownership::is_unchanged(before, &self.cib) {
             self.abort(Abort::restart("Ownership change"), "", effects);
         }
-        for seen in outcome::compare(before, &self.cib.clone()) {
+        for seen in cib_diff::compare(before, &self.cib.clone()) {
             self.on_seen(seen, effects);
         }
     }

@@ -10,8 +10,8 @@ use crate::terms::{AgentName, Disks, ExecStatus, OcfExit, OpKey};
 use crate::xml::Element;
 
 mod authority;
-mod hold;
-mod lives;
+mod foreign_operations;
+mod incarnations;
 mod remote;
 mod takeover;
 

@@ -4,7 +4,7 @@ mod devices;
 mod takeover;
 
 use super::*;
-use crate::fencer::slot;
+use crate::fencer::sbd_check;
 use crate::fencer::types::{AgentRun, Life, PeerRun};
 use crate::fencer::{
     Device, DeviceCall, DeviceVerb, Features, LevelTarget, Question, RunId, State,
@@ -523,7 +523,7 @@ fn poison_pill_on_lost_disk_proves_nothing() {
     let disks = Disks::new([Some(uuid::Uuid::from_u128(7))]);
     let configured = |slot| Event::Configured {
         devices: vec![Device {
-            agent: slot::AGENT.into(),
+            agent: sbd_check::AGENT.into(),
             ..crate::fencer::device::example("d", &[("pcmk_host_list", "h2")])
         }],
         levels: Vec::new(),

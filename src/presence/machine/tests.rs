@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::terms::Disks;
 
-mod promised;
 mod thresholds;
+mod voter_leases;
 
 const T: Timing = Timing::NORMAL;
 

@@ -5,7 +5,7 @@
 //! wait for the result, or for confirmation that the operation never started, which triggers a new
 //! plan. Fencing, stops and unrelated actions do not wait.
 
-use super::outcome::resources_of;
+use super::cib_diff::resources_of;
 use super::*;
 use crate::cib::status::node_state::CONNECTION_HOST;
 use crate::xml::Element;
@@ -45,7 +45,7 @@ impl Machine {
     /// Whether this history contains a pending operation that another coordinator ordered.
     fn is_foreign(&self, history: &Element) -> bool {
         let id = history.id().unwrap_or_default();
-        let pending = |op| outcome::read_pending(id, op);
+        let pending = |op| cib_diff::read_pending(id, op);
         history.children().filter_map(pending).any(|entry| {
             let moves = entry.op.interval_ms == 0 && changes_state(&entry.op.task);
             moves && entry.key.uuid != self.uuid
