@@ -1,4 +1,5 @@
-//! Systole: a cluster resource manager. The rooms, in reading order; a room imports only rooms above it.
+//! Systole, a high-availability cluster resource manager. Modules are listed in dependency order:
+//! each imports only those above it.
 //!
 //! CIB -> policy -> graph -> coordinator -> executor/fencer -> status -> CIB.
 

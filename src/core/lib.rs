@@ -1,5 +1,6 @@
-//! The pure core of Systole: what a cluster is, what it should do, and what would become of it. The rooms, in reading order; a room
-//! imports only rooms above it. Nothing here reads a clock, a file or the network, or draws a random number.
+//! The pure core of Systole: the CIB, the crm language, the policy engine and the simulation of
+//! transitions. Each module imports only those listed above it. Nothing here reads a clock, a file
+//! or the network, or draws a random number.
 
 pub mod seeded;
 

@@ -1,5 +1,5 @@
-//! What Systole does on one machine without knowing of the cluster: time, files, programs, and the agents that are this program
-//! itself. The rooms, in reading order; a room imports only rooms above it.
+//! Host-level facilities that do not depend on the cluster: time, files, processes and the native
+//! resource agents. Each module imports only those listed above it.
 
 pub use systole_core::{cib, graph, language, policy, seeded, simulate, terms, xml};
 

@@ -1,10 +1,9 @@
-//! What lints cannot keep: who imports whom, which rooms are pure, how a room introduces itself, how long a file
-//! may get. Where we are not there yet there is a ratchet, which only tightens.
+//! Structural rules that lints cannot enforce: layering, purity, module headers and file length.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// A room imports itself and rooms above it.
+/// Top-level modules in dependency order: each imports only itself and earlier ones.
 const ORDER: [&str; 33] = [
     "seeded",
     "terms",
@@ -41,13 +40,13 @@ const ORDER: [&str; 33] = [
     "demo",
 ];
 
-/// The rooms that wire the others together.
+/// The modules that wire the others together.
 const LAST: [&str; 2] = ["daemon", "main"];
 
-/// Crates of their own within `src`, with rooms as the rest has them.
+/// Separate crates within `src`. Their top-level modules count like those of the root crate.
 const CRATES: [&str; 2] = ["core/", "host/"];
 
-/// Rooms that meet in `node` and `daemon` only.
+/// Modules that never import each other; `node` and `daemon` connect them.
 const SIBLINGS: [&str; 7] = [
     "raft",
     "presence",
@@ -58,7 +57,7 @@ const SIBLINGS: [&str; 7] = [
     "alerts",
 ];
 
-/// Floors of the command line, the lowest first: a file imports its own floor and those below it.
+/// Layers of the CLI, lowest first: a file imports its own layer and those below it.
 const CLI: [&str; 28] = [
     "out",
     "terminal",
@@ -90,13 +89,13 @@ const CLI: [&str; 28] = [
     "tests",
 ];
 
-/// Commands of the shell and Pacemaker's tools never call each other: what both do is in `admin`.
-const TONGUES: [&str; 2] = ["cmd", "tools"];
+/// Shell commands and Pacemaker's tools never call each other: shared logic is in `admin`.
+const FRONT_ENDS: [&str; 2] = ["cmd", "tools"];
 
-/// So many files may import each other in a circle.
-const CIRCLE: usize = 6;
+/// Maximum number of files in an import cycle.
+const LARGEST_CYCLE: usize = 6;
 
-/// Rooms that touch no clock, file, network, process or random number. Their tests may.
+/// Modules that touch no clock, file, network, process or random number. Their tests may.
 const PURE: [&str; 12] = [
     "blocks",
     "terms",
@@ -149,7 +148,7 @@ impl Source {
     }
 
     /// The first folder, or the file itself when it stands alone.
-    fn room(&self) -> &str {
+    fn component(&self) -> &str {
         let first = self
             .within()
             .split('/')
@@ -210,11 +209,11 @@ fn assert_none(complaints: Vec<String>) {
     assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
 }
 
-/// Rooms named by `crate::...` in a line, also in `use crate::{a, b}`.
-fn rooms_in(line: &str) -> Vec<&str> {
-    let mut rooms = Vec::new();
+/// Top-level modules named by `crate::...` in a line, also in `use crate::{a, b}`.
+fn components_in(line: &str) -> Vec<&str> {
+    let mut components = Vec::new();
     for (at, _) in line.match_indices("crate::") {
-        // `$crate::` and `pub(in crate::...)` name rooms too; `mycrate::` does not.
+        // `$crate::` and `pub(in crate::...)` name components too; `mycrate::` does not.
         let before = line[..at].chars().next_back();
         if before.is_some_and(|c| c.is_alphanumeric() || c == '_') {
             continue;
@@ -228,47 +227,50 @@ fn rooms_in(line: &str) -> Vec<&str> {
             let end = word
                 .find(|c: char| !c.is_alphanumeric() && c != '_')
                 .unwrap_or(word.len());
-            rooms.push(&word[..end]);
+            components.push(&word[..end]);
         }
     }
-    rooms
+    components
 }
 
 #[test]
-fn a_room_imports_only_rooms_above_it() {
+fn modules_import_only_earlier_modules() {
     let place: BTreeMap<&str, usize> = ORDER
         .iter()
         .enumerate()
-        .map(|(at, room)| (*room, at))
+        .map(|(at, component)| (*component, at))
         .collect();
     let mut complaints = Vec::new();
     for source in sources().iter().filter(|source| !source.is_test()) {
-        let room = source.room();
-        if LAST.contains(&room) || room == "lib" {
+        let component = source.component();
+        if LAST.contains(&component) || component == "lib" {
             continue;
         }
-        let Some(own) = place.get(room) else {
+        let Some(own) = place.get(component) else {
             complaints.push(format!(
-                "src/{}: room `{room}` has no place in tests/suite/tidy.rs",
+                "src/{}: component `{component}` has no place in tests/suite/tidy.rs",
                 source.name
             ));
             continue;
         };
         for (number, line) in source.code_lines() {
-            for other in rooms_in(line) {
+            for other in components_in(line) {
                 let wrong = if LAST.contains(&other) {
                     "which wires the others and is imported by none"
                 } else if place.get(other).is_some_and(|other| other > own) {
                     "which stands below it"
-                } else if room != other && SIBLINGS.contains(&room) && SIBLINGS.contains(&other) {
+                } else if component != other
+                    && SIBLINGS.contains(&component)
+                    && SIBLINGS.contains(&other)
+                {
                     "its sibling: they meet in `node`"
-                } else if room == "web" && ["raft", "policy"].contains(&other) {
+                } else if component == "web" && ["raft", "policy"].contains(&other) {
                     "which it knows through `cli` and `rpc`"
                 } else {
                     continue;
                 };
                 complaints.push(format!(
-                    "src/{}:{number}: {room} imports {other}, {wrong}",
+                    "src/{}:{number}: {component} imports {other}, {wrong}",
                     source.name
                 ));
             }
@@ -278,13 +280,12 @@ fn a_room_imports_only_rooms_above_it() {
 }
 
 #[test]
-fn pure_rooms_touch_nothing() {
+fn pure_modules_do_no_io() {
     let mut complaints = Vec::new();
     for source in sources().iter().filter(|source| !source.is_test()) {
-        if !PURE
-            .iter()
-            .any(|room| source.name.starts_with(&format!("{room}/")) || source.room() == *room)
-        {
+        if !PURE.iter().any(|component| {
+            source.name.starts_with(&format!("{component}/")) || source.component() == *component
+        }) {
             continue;
         }
         // A moment is a value: only who asks for the present one touches the clock.
@@ -294,7 +295,7 @@ fn pure_rooms_touch_nothing() {
         for (number, line) in lines {
             for word in IMPURE.iter().filter(|word| line.contains(**word)) {
                 complaints.push(format!(
-                    "src/{}:{number}: {word} in a pure room",
+                    "src/{}:{number}: {word} in a pure component",
                     source.name
                 ));
             }
@@ -303,9 +304,9 @@ fn pure_rooms_touch_nothing() {
     assert_none(complaints);
 }
 
-/// The door says what the room is, what enters, what leaves and what it may touch.
+/// Each `mod.rs` states its inputs, outputs and side effects.
 #[test]
-fn every_room_introduces_itself() {
+fn every_module_has_a_header() {
     let mut complaints = Vec::new();
     for source in sources()
         .iter()
@@ -355,10 +356,10 @@ fn files_stay_short() {
     assert_none(complaints);
 }
 
-/// Who waits for a file to be on disk before it gets its name waits for the name, too: after a power cut the old file would be
-/// there otherwise.
+/// Code that syncs a file before renaming it must sync the directory too, or a power cut may bring
+/// the old file back.
 #[test]
-fn names_are_on_disk_like_what_has_them() {
+fn renames_of_synced_files_sync_the_directory() {
     let mut complaints = Vec::new();
     for source in sources() {
         let lines: Vec<(usize, &str)> = source.code_lines().collect();
@@ -379,7 +380,7 @@ fn names_are_on_disk_like_what_has_them() {
 }
 
 #[test]
-fn nothing_is_put_off() {
+fn sources_have_no_todo_markers() {
     let words = [
         "todo!(",
         "unimplemented!(",
@@ -473,16 +474,16 @@ fn taken(source: &Source) -> Vec<(usize, Vec<&str>)> {
 }
 
 #[test]
-fn the_command_line_is_built_floor_upon_floor() {
-    let floor = |room: &str| CLI.iter().position(|known| *known == room);
+fn cli_respects_its_layers() {
+    let layer = |component: &str| CLI.iter().position(|known| *known == component);
     let mut complaints = Vec::new();
     let sources = sources();
-    let below = sources.iter().filter(|source| source.room() == "cli");
+    let below = sources.iter().filter(|source| source.component() == "cli");
     for source in below.filter(|source| !source.is_test() && source.name != "cli/mod.rs") {
-        let room = module(source)[1];
-        let Some(own) = floor(room) else {
+        let component = module(source)[1];
+        let Some(own) = layer(component) else {
             complaints.push(format!(
-                "src/{}: no floor in tests/suite/tidy.rs",
+                "src/{}: no layer in tests/suite/tidy.rs",
                 source.name
             ));
             continue;
@@ -491,11 +492,13 @@ fn the_command_line_is_built_floor_upon_floor() {
             let ["cli", other, ..] = path[..] else {
                 continue;
             };
-            let sibling = room != other && TONGUES.contains(&room) && TONGUES.contains(&other);
-            if sibling || floor(other).is_some_and(|other| other > own) {
+            let sibling = component != other
+                && FRONT_ENDS.contains(&component)
+                && FRONT_ENDS.contains(&other);
+            if sibling || layer(other).is_some_and(|other| other > own) {
                 let name = &source.name;
                 complaints.push(format!(
-                    "src/{name}:{number}: {room} imports {other}, which it must not know"
+                    "src/{name}:{number}: {component} imports {other}, which it must not know"
                 ));
             }
         }
@@ -504,9 +507,9 @@ fn the_command_line_is_built_floor_upon_floor() {
     assert_none(complaints);
 }
 
-/// A circle can only be understood, tested and moved as a whole.
+/// An import cycle can only be understood, tested and moved as a whole.
 #[test]
-fn few_files_import_each_other_in_a_circle() {
+fn import_cycles_stay_small() {
     let sources = sources();
     let files: BTreeMap<Vec<&str>, usize> = sources
         .iter()
@@ -514,7 +517,7 @@ fn few_files_import_each_other_in_a_circle() {
         .filter(|(_, source)| !source.is_test())
         .map(|(at, source)| (module(source), at))
         .collect();
-    // What a door shows of the rooms behind it: a name, and where it comes from.
+    // Re-exports: each name with its origin.
     let mut shown: BTreeMap<Vec<&str>, Vec<&str>> = BTreeMap::new();
     for (own, at) in &files {
         for (start, _) in sources[*at].code().match_indices("\npub") {
@@ -535,7 +538,7 @@ fn few_files_import_each_other_in_a_circle() {
     }
     let file_of = |path: &[&str]| {
         let mut path = path.to_vec();
-        // Doors show what other doors show, but not without end.
+        // Follow chains of re-exports, up to a limit.
         for _ in 0..4 {
             let known = (1..=path.len())
                 .rev()
@@ -550,7 +553,7 @@ fn few_files_import_each_other_in_a_circle() {
     let mut reached: Vec<Vec<bool>> = vec![vec![false; sources.len()]; sources.len()];
     for (own, at) in &files {
         for (_, path) in taken(&sources[*at]) {
-            // A door opens what is behind it; that ties nothing together.
+            // A parent that re-exports its children creates no cycle.
             let behind = path.len() > own.len() && path.starts_with(own);
             if let Some(other) = file_of(&path).filter(|_| !behind) {
                 reached[*at][other] = true;
@@ -565,14 +568,14 @@ fn few_files_import_each_other_in_a_circle() {
                 .for_each(|(to, more)| *to |= more);
         }
     }
-    let circles = (0..sources.len()).map(|at| -> Vec<&Source> {
-        let circle = (0..sources.len()).filter(|to| reached[at][*to] && reached[*to][at]);
-        circle.map(|to| &sources[to]).collect()
+    let cycles = (0..sources.len()).map(|at| -> Vec<&Source> {
+        let cycle = (0..sources.len()).filter(|to| reached[at][*to] && reached[*to][at]);
+        cycle.map(|to| &sources[to]).collect()
     });
-    let mut large: Vec<String> = circles
-        .filter(|circle| circle.len() > CIRCLE)
-        .map(|circle| {
-            let names: Vec<&str> = circle.iter().map(|source| &*source.name).collect();
+    let mut large: Vec<String> = cycles
+        .filter(|cycle| cycle.len() > LARGEST_CYCLE)
+        .map(|cycle| {
+            let names: Vec<&str> = cycle.iter().map(|source| &*source.name).collect();
             format!("{} files: {}", names.len(), names.join(", "))
         })
         .collect();
