@@ -186,4 +186,45 @@ mod tests {
         );
         assert_eq!(step, Some(Step::HandOver));
     }
+
+    /// Explores every assignment of roles to four nodes, every old and new set of voters, and every
+    /// leader. A handover continues with each node that could win the election.
+    #[test]
+    fn every_change_of_voters_ends_with_a_voting_leader() {
+        let all = ids("1 2 3 4");
+        let subset = |bits: u32| -> BTreeSet<NodeId> {
+            let chosen = all.iter().filter(|id| bits >> (id.0 - 1) & 1 == 1);
+            chosen.copied().collect()
+        };
+        for code in 0..15 * 15 * 15 {
+            let [wanted, old, new] = [1, 15, 225].map(|unit| subset(code / unit % 15 + 1));
+            let role = |id: &NodeId| match wanted.contains(id) {
+                true => format!("{id}:voter "),
+                false => format!("{id}:learner "),
+            };
+            let members = members(&all.iter().map(role).collect::<String>());
+            let mut start = vec![old, new];
+            start.dedup();
+            let mut open: Vec<_> = all.iter().map(|id| (*id, start.clone(), 0)).collect();
+            while let Some((leader, voters, steps)) = open.pop() {
+                let case = format!("leader {leader}, {voters:?}, wanted {wanted:?}");
+                assert!(steps <= 2, "does not converge: {case}");
+                let successors = &wanted & voters.last().expect("not empty");
+                let step = next(leader, &members, &all, &voters, |_| true);
+                let must_hand_over = !wanted.contains(&leader) && !successors.is_empty();
+                assert_eq!(step == Some(Step::HandOver), must_hand_over, "{case}");
+                match step {
+                    Some(Step::HandOver) => {
+                        open.extend(successors.iter().map(|id| (*id, voters.clone(), steps + 1)));
+                    }
+                    Some(Step::Voters(next)) => open.push((leader, vec![next], steps + 1)),
+                    None => assert!(
+                        voters == [wanted.clone()] && wanted.contains(&leader),
+                        "{case}"
+                    ),
+                    Some(other) => panic!("{other:?}: {case}"),
+                }
+            }
+        }
+    }
 }
