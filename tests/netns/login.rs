@@ -1,4 +1,4 @@
-//! Remote access to the web UI as described in `docs/page.md`: by login link, by one-time code and
+//! Remote access to the web UI as described in `docs/web-ui.md`: by login link, by one-time code and
 //! by API token, including on a node that is partitioned from the others.
 
 use systole::demo::cluster::Cluster;
