@@ -1,6 +1,6 @@
 //! Real servers fail in many ways at once, and each must be removed and re-added at the time that
-//! keepalived's documentation specifies. The failure kinds are in `failures/kinds.txt` and the
-//! servers in `failures/servers.pl`, so that the same test can be run against keepalived.
+//! keepalived's documentation specifies. The failure kinds are in `health_checks/kinds.txt` and the
+//! servers in `health_checks/servers.pl`, so that the same test can be run against keepalived.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -39,7 +39,7 @@ struct Kind {
 }
 
 fn kinds(dir: &Path) -> Vec<Kind> {
-    let lines = include_str!("failures/kinds.txt").lines();
+    let lines = include_str!("health_checks/kinds.txt").lines();
     let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     (FIRST_PORT..)
         .zip(lines)
@@ -198,7 +198,11 @@ fn each_is_noticed_when_the_rules_say() {
         ));
     }
     let mut webs: Vec<_> = hosts.iter().map(|host| nginx(&lab, host)).collect();
-    fs::write(dir.join("servers.pl"), include_str!("failures/servers.pl")).unwrap();
+    fs::write(
+        dir.join("servers.pl"),
+        include_str!("health_checks/servers.pl"),
+    )
+    .unwrap();
     let ports: Vec<String> = kinds.iter().map(|kind| kind.port.to_string()).collect();
     let mut words = vec!["/usr/bin/perl", "servers.pl", text, "9001", "9002"];
     let script = format!("{text}/servers.pl");
