@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> {
-    fs::read_dir(dir).unwrap().map(|it| it.unwrap().path())
+    let all = fs::read_dir(dir).expect("a readable directory");
+    all.map(|it| it.expect("an entry").path())
 }
 
 #[test]
