@@ -49,7 +49,7 @@ fn conflicting_attributes_are_removed_or_reported() {
     let whole = last(&["maintenance on", "resource manage a"]);
     assert!(whole.contains("crm maintenance off"), "{whole}");
     let above = last(&["resource unmanage g", "resource maintenance b off"]);
-    assert!(above.contains("g stays left alone"), "{above}");
+    assert!(above.contains("g stays unmanaged"), "{above}");
     let own = last(&["resource unmanage g", "resource manage b"]);
     assert_eq!(own, "", "its own word counts before that of its group");
     let quiet = last(&[on, "resource unmanage a"]);
