@@ -93,7 +93,7 @@ fn edited(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     anna.replace("cidr_netmask=24", "cidr_netmask=25");
     anna.reads("#plan-title", &["interrupts vip"]);
     anna.replace("group web files shop", "group web files shpo");
-    anna.reads("#plan-title", &["Line", "shpo"]);
+    anna.reads("#plan-title", &["Error in line", "shpo"]);
     let wrong = anna.text("#lines .bad");
     let script = "return document.getElementById('text').value.split('\\n')[arguments[0] - 1]";
     let number: u64 = wrong.trim().parse().unwrap();
