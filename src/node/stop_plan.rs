@@ -28,6 +28,21 @@ pub struct StopStep {
     /// It is migrating to this node and may arrive after any stop, so only a reset ends it.
     #[serde(default)]
     pub is_incoming: bool,
+    /// It was derived from a CIB that may lag behind the record, so it must not weaken a step that
+    /// the guard has from an earlier daemon.
+    #[serde(default)]
+    pub is_provisional: bool,
+}
+
+impl StopStep {
+    /// The step that applies when this one arrives after `earlier`.
+    pub(crate) fn following(mut self, earlier: Option<&Self>) -> Self {
+        if let Some(earlier) = earlier.filter(|_| self.is_provisional) {
+            self.undertaking = self.undertaking.strictest(earlier.undertaking);
+            self.is_incoming |= earlier.is_incoming;
+        }
+        self
+    }
 }
 
 /// The steps by resource, without instance numbers.
@@ -42,6 +57,9 @@ pub(super) struct Planner {
     /// Undertakings that were proposed and may have been committed, by resource.
     unconfirmed: BTreeMap<RscId, Undertaking>,
     is_writing: bool,
+    /// The local CIB has shown this daemon's join, and so everything that earlier daemons recorded.
+    /// After a restart the log is applied only up to the commit index that had reached the disk.
+    pub(super) has_caught_up: bool,
 }
 
 impl Planner {
@@ -78,6 +96,7 @@ impl Planner {
                 demote_ms: rule.demote_ms,
                 stop_ms: rule.stop_ms,
                 is_incoming: incoming.contains(id.as_str()),
+                is_provisional: !self.has_caught_up,
             };
             let strictest = all.into_iter().flatten().reduce(Undertaking::strictest);
             plan.extend(strictest.map(|it| (id.clone(), step(it))));
@@ -90,6 +109,7 @@ impl Planner {
                 demote_ms: undertaking.budget_ms,
                 stop_ms: undertaking.budget_ms,
                 is_incoming: false,
+                is_provisional: !self.has_caught_up,
             };
             plan.insert(id, step);
         }

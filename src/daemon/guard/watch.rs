@@ -97,7 +97,11 @@ impl Watch {
             }
             Word::Promoted(rsc, true) => drop(self.promoted.insert(rsc)),
             Word::Promoted(rsc, false) => drop(self.promoted.remove(&rsc)),
-            Word::Step(rsc, Some(step)) => drop(self.plan.insert(rsc, step)),
+            Word::Step(rsc, Some(step)) => {
+                let earlier = self.plan.get(&rsc);
+                let step = step.following(earlier);
+                self.plan.insert(rsc, step);
+            }
             Word::Step(rsc, None) => drop(self.plan.remove(&rsc)),
             Word::Health | Word::Reset => {}
             Word::Bye => return true,

@@ -11,9 +11,9 @@ use crate::cib::status::record;
 use crate::cib::{Cib, Command};
 use crate::clock::Mono;
 use crate::coordinator::{self, Authority, WriteId, ownership};
-use crate::node::devices;
 use crate::node::stop_plan::Planner;
 use crate::node::stop_rules::{LocalResources, Protection, StopRules};
+use crate::node::{convert, devices};
 use crate::presence::{self, PeerState, Timing};
 use crate::terms::{NodeId, NodeName, RscId};
 use crate::{executor, fencer};
@@ -193,6 +193,11 @@ impl Machine {
         let Some(takeover) = &mut self.takeover else {
             return;
         };
+        let life = self.knowledge.life;
+        if !takeover.planner.has_caught_up && convert::belongs(&self.cib, self.settings.me, life) {
+            takeover.planner.has_caught_up = true;
+            takeover.is_stale = true;
+        }
         if is_leased && std::mem::take(&mut takeover.is_stale) {
             let is_short = |it: &ownership::Owner<'_>| {
                 it.open_undertaking()

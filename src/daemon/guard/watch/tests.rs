@@ -140,6 +140,7 @@ fn step(rsc: &str, on_loss: OnLoss, budget_ms: u64, short_lease_ms: Option<u64>)
         demote_ms: 20_000,
         stop_ms: 20_000,
         is_incoming: false,
+        is_provisional: false,
     };
     Word::Step(rsc.into(), Some(step))
 }
@@ -162,6 +163,24 @@ fn a_responsive_daemon_has_until_the_first_deadline_of_the_plan() {
     assert_eq!(watch.look(Mono(7_999)), Verdict::Wait(Mono(8_000)));
     assert_eq!(watch.look(Mono(8_000)), Verdict::Act);
     assert_eq!(watch.tasks(Mono(8_000))[0].kill_at, Some(Mono(8_000)));
+}
+
+#[test]
+fn restarted_daemon_with_an_outdated_cib_cannot_postpone_a_kill() {
+    let kill_at = |is_provisional| {
+        let Word::Step(rsc, Some(mut long)) = step("a", OnLoss::Stop, 20_200, None) else {
+            unreachable!()
+        };
+        long.is_provisional = is_provisional;
+        let watch = watching([
+            may_run("a"),
+            step("a", OnLoss::Stop, 2_200, None),
+            Word::Step(rsc, Some(long)),
+        ]);
+        watch.tasks(Mono(6_000))[0].kill_at
+    };
+    assert_eq!(kill_at(true), Some(Mono(8_000)));
+    assert_eq!(kill_at(false), Some(Mono(26_000)));
 }
 
 #[test]
