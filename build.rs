@@ -1,4 +1,4 @@
-//! Compiles `proto/` with protox, so that no protoc is needed, and says how the program is linked.
+//! Lists the definitions in `proto/` for the compatibility test, and sets the link mode.
 
 use std::env;
 use std::path::PathBuf;
@@ -19,9 +19,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(files, ["proto"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     std::fs::write(out.join("fields.txt"), fields(&descriptors))?;
-    tonic_prost_build::configure()
-        .bytes(".systole.v1.Frame.data")
-        .compile_fds(descriptors)?;
     link();
     Ok(())
 }

@@ -1,34 +1,25 @@
-//! Systole, a high-availability cluster resource manager. Modules are listed in dependency order:
-//! each imports only those above it.
-//!
-//! CIB -> policy -> graph -> coordinator -> executor/fencer -> status -> CIB.
+//! Systole, a high-availability cluster resource manager. This crate only re-exports the crates
+//! below `src/`; ARCHITECTURE.md describes them.
 
+pub use systole_cluster::{
+    agents, alerts, attributes, coordinator, executor, fencer, node, presence, raft, rpc, sbd, wire,
+};
 pub use systole_core::{cib, graph, language, policy, seeded, simulate, terms, xml};
+pub use systole_daemon as daemon;
 pub use systole_host::{balance, blocks, clock, counts, files, net, process, vip, vrrp};
+pub use systole_lab as demo;
+pub use systole_web as web;
 
-pub mod wire;
+/// The command-line interface, and the administration layer below it.
+pub mod cli {
+    pub use systole_admin::{access, bootstrap, failure, out, scheduler_inputs, schemas, show};
+    pub use systole_cli::{
+        args, cmd, completions, dispatch, entry, links, man, prompt, shell, tools, watch,
+    };
 
-pub mod sbd;
-
-pub mod raft;
-
-pub mod coordinator;
-pub mod presence;
-
-pub mod alerts;
-pub mod attributes;
-pub mod executor;
-pub mod fencer;
-
-pub mod agents;
-
-pub mod node;
-
-pub mod rpc;
-
-pub mod cli;
-
-pub mod web;
-
-pub mod daemon;
-pub mod demo;
+    // Released library paths.
+    #[doc(hidden)]
+    pub use self::{bootstrap as found, dispatch as table, scheduler_inputs as saved};
+    #[doc(hidden)]
+    pub use crate::language;
+}

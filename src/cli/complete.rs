@@ -15,7 +15,7 @@ use crate::{
         Cib,
         config::{device, options::OPTIONS},
     },
-    cli::admin::agents,
+    ops::agents,
     terms::Standard,
     xml::{self, Element, Limits},
 };
@@ -25,8 +25,8 @@ use super::{args::Line, out::visible, shell::Shell, show::daemon::parameters, to
 mod candidate;
 mod text;
 
-pub(crate) use candidate::Candidate;
-pub(crate) use text::{Offer, in_text};
+pub use candidate::Candidate;
+pub use text::{Offer, in_text};
 
 /// Commands available at every level.
 pub(super) const EVERYWHERE: &[&str] = &[

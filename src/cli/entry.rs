@@ -9,10 +9,8 @@ use std::{
 use clap::{Parser, error::ErrorKind};
 
 use crate::{
-    cli::{
-        access::{copy_named, reach},
-        dispatch::{self, check_words},
-    },
+    access::{copy_named, reach},
+    dispatch::{self, check_words},
     terms::CrmExit,
 };
 

@@ -6,8 +6,11 @@ use clap::CommandFactory;
 use rustyline::{CompletionType, Editor, error::ReadlineError, history::FileHistory};
 
 use crate::{
-    cli::{admin::configuration::Session, args::parse_line, cmd::commit::at_once, dispatch},
+    args::parse_line,
+    cmd::commit::at_once,
+    dispatch,
     language::{Statement, statements},
+    ops::configuration::Session,
     terms::CrmExit,
 };
 

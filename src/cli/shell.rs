@@ -5,22 +5,21 @@ use regex::Regex;
 use std::io::Write;
 
 use crate::{
+    access::{self, Access, unexpected},
     cib::Cib,
-    cli::{
-        access::{self, Access, unexpected},
-        admin::wait,
-        failure::Failure,
-        out::{Out, visible},
-        terminal, waiting,
-    },
+    failure::Failure,
+    ops::wait,
+    out::{Out, visible},
     rpc::{AdminAnswer, AdminRequest},
+    terminal,
     terms::CrmExit,
+    waiting,
     xml::Element,
 };
 
 // Public because that path is released.
 #[doc(hidden)]
-pub use crate::cli::admin::configuration::Session;
+pub use crate::ops::configuration::Session;
 
 /// A crm shell session.
 pub struct Shell {

@@ -1,11 +1,6 @@
 //! Tests of the crm shell on CIB files.
 
-use crate::{
-    cib::Cib,
-    cli::{args::parse_line, dispatch, out::Kept},
-    terms::CrmExit,
-    xml::write,
-};
+use crate::{args::parse_line, cib::Cib, dispatch, out::Kept, terms::CrmExit, xml::write};
 
 use super::{access::File, out::Out, shell::Shell};
 

@@ -243,7 +243,7 @@ pub fn token(token: &Token) -> ExitCode {
 pub fn links(dir: &Path, force: bool) -> ExitCode {
     finish("links", || {
         let program = std::env::current_exe().map_err(|e| (CrmExit::OS, e.to_string()))?;
-        let made = crate::cli::links::make(dir, &program, force)
+        let made = systole_cli::links::make(dir, &program, force)
             .map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
         let mut text = format!("{} links in {}", made.links, dir.display());
         for path in &made.kept {
@@ -272,7 +272,7 @@ pub fn links(dir: &Path, force: bool) -> ExitCode {
 /// Writes the manual pages.
 pub fn man(dir: &Path, systole: clap::Command) -> ExitCode {
     finish("man", || {
-        let written = crate::cli::man::write(dir, systole)
+        let written = systole_cli::man::write(dir, systole)
             .map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
         Ok(format!("{written} manual pages in {}", dir.display()))
     })
@@ -281,8 +281,8 @@ pub fn man(dir: &Path, systole: clap::Command) -> ExitCode {
 /// Writes the schemas that other tools use to validate a CIB.
 pub fn schemas(dir: &Path) -> ExitCode {
     finish("schemas", || {
-        let written =
-            crate::cli::schemas::write(dir).map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
+        let written = systole_admin::schemas::write(dir)
+            .map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
         Ok(format!("{written} schemas in {}", dir.display()))
     })
 }

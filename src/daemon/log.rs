@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use crate::cli::out::Out;
+use systole_admin::out::Out;
 
 /// Environment variable with the log file path, as in Pacemaker; `none` disables the file.
 pub(super) const LOG_FILE: &str = "PCMK_logfile";

@@ -8,13 +8,13 @@ use super::route::Router;
 use crate::alerts::{Happened, Moment, What};
 use crate::attributes::{Effect, Event, Message, WriteId};
 use crate::cib::{self, Cib, Command, status::node_state::NodeState};
-use crate::cli::tools::corosync::conf;
 use crate::clock::wall_s;
 use crate::node;
 use crate::raft::Member;
 use crate::rpc::{NodeConfig, PeerCall, PeerRequest};
 use crate::terms::{ExecStatus, NodeId, NodeName, Verb};
 use crate::{executor, fencer};
+use systole_cli::tools::corosync::conf;
 
 /// Converts the member list into an event for the attribute manager.
 pub(super) fn members(members: &BTreeMap<NodeId, Member>) -> Event {

@@ -3,10 +3,10 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use crate::cli::out::Out;
 use crate::raft::{self, Answer};
 use crate::rpc;
 use crate::terms::CrmExit;
+use systole_admin::out::Out;
 
 /// Exit status and error message.
 pub(super) type Failure = (CrmExit, String);

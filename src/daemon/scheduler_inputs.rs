@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 
 use crate::cib::Cib;
-use crate::cli::analysis::explain::{self, Asked};
-use crate::cli::scheduler_inputs::{self, Name, Series};
 use crate::clock;
 use crate::graph::Graph;
+use systole_admin::analysis::explain::{self, Asked};
+use systole_admin::scheduler_inputs::{self, Name, Series};
 
 /// Queue capacity. Newer inputs are dropped when the queue is full.
 const WAITING: usize = 8;
@@ -334,7 +334,7 @@ mod tests {
             ];
             let words = words.map(std::ffi::OsStr::to_owned);
             let (mut out, mut errors) = (Vec::new(), Vec::new());
-            crate::cli::cmd::simulate::run(&words, &mut out, &mut errors);
+            systole_cli::cmd::simulate::run(&words, &mut out, &mut errors);
             let replayed = std::fs::read_to_string(&graph).expect("a graph was written");
             let walked = crate::xml::write::pretty(&crate::graph::write(&outcome.graph));
             assert_eq!(replayed, walked);

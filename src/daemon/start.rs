@@ -30,7 +30,6 @@ use super::service::Service;
 use super::shared::Shared;
 use super::stop::{self, Stopper};
 use super::supervisor::{Supervisor, Watched};
-use crate::cli::scheduler_inputs::Series;
 use crate::clock::{Mono, boot_us, wall_s};
 use crate::coordinator;
 use crate::counts;
@@ -42,6 +41,7 @@ use crate::raft::{self, MemberRole, Raft};
 use crate::rpc::{self, Doorkeeper, NodeConfig, Paths, Peers, Profile};
 use crate::terms::CrmExit;
 use crate::{fencer, presence};
+use systole_admin::scheduler_inputs::Series;
 
 /// Daemon startup options.
 #[derive(Debug, Clone, Default)]
@@ -520,7 +520,7 @@ pub(super) fn prepare(paths: &Paths, program: &Path) -> anyhow::Result<()> {
     let closed = close_to_others(&paths.data);
     closed.with_context(|| format!("failed to set permissions on {}", paths.data.display()))?;
     crate::agents::install(&paths.data.join("agents"), program)?;
-    let made = crate::cli::links::make(&paths.data.join("tools"), program, true)?;
+    let made = systole_cli::links::make(&paths.data.join("tools"), program, true)?;
     for (path, what) in &made.left {
         tracing::warn!(
             "failed to create the tool link {} for agents: the existing entry is {what}",

@@ -173,7 +173,7 @@ mod tests {
     #[derive(clap::Parser)]
     struct Tool {
         #[command(flatten)]
-        token: crate::daemon::Token,
+        token: crate::Token,
     }
 
     #[test]

@@ -14,11 +14,11 @@ use axum::http::{HeaderMap, StatusCode, header};
 
 use crate::cib::acl::Acl;
 use crate::cib::{Cib, Origin};
-use crate::cli::access::{self, Access};
+use crate::daemon::Seen;
+use crate::i18n::Tongue;
 use crate::rpc::{AdminRequest, Caller, Hidden, Pass, Scope, authorise};
-use crate::web::daemon::Seen;
-use crate::web::i18n::Tongue;
-use crate::web::serve::Ends;
+use crate::serve::Ends;
+use systole_admin::access::{self, Access};
 
 /// The kernel's TCP tables. Both are needed, since an IPv6 socket may carry IPv4.
 const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];

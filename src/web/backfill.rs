@@ -10,11 +10,11 @@ use tokio::sync::Mutex;
 use super::event_log::{Note, What};
 use super::metrics::Metrics;
 use crate::cib::Cib;
-use crate::cli::access;
-use crate::cli::admin::transition_archive;
-use crate::cli::analysis::explain::{Asked, news};
 use crate::clock::Mono;
 use crate::rpc::Paths;
+use systole_admin::access;
+use systole_admin::analysis::explain::{Asked, news};
+use systole_admin::ops::transition_archive;
 
 /// Number of recent transitions loaded.
 const MOST: usize = 50;

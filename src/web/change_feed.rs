@@ -6,10 +6,10 @@ use std::collections::{BTreeSet, VecDeque};
 use serde::Serialize;
 
 use crate::cib::{Change, Patch};
-use crate::cli::analysis::events::{Event, done};
 use crate::rpc::ChangeNotice;
 use crate::terms::TransitionKey;
 use crate::xml::{Element, Limits, parse};
+use systole_admin::analysis::events::{Event, done};
 
 /// Maximum number of retained changes.
 const MOST: usize = 2_000;

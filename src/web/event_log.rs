@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::outages::Outage;
 use crate::cib::Cib;
-use crate::cli::analysis::events::{Event, Operations, done_by_agents};
-use crate::cli::analysis::explain::{Asked, news};
 use crate::clock::{self, Mono};
+use systole_admin::analysis::events::{Event, Operations, done_by_agents};
+use systole_admin::analysis::explain::{Asked, news};
 
 /// Maximum number of entries.
 const NOTES: usize = 1_000;

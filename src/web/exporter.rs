@@ -5,12 +5,12 @@
 //! Two things are added: members of cloned groups, and resources in bundles.
 
 use crate::cib::Cib;
-use crate::cli::admin::membership::Ring;
-use crate::cli::show::monitor::{Form, Head, Look, Page};
 use crate::counts::Family;
 use crate::language::secret::{MASK, Secrets};
 use crate::terms::{Score, text};
 use crate::xml::Element;
+use systole_admin::ops::membership::Ring;
+use systole_admin::show::monitor::{Form, Head, Look, Page};
 
 /// Node states, and the XML attribute of each.
 const NODE: [(&str, &str); 9] = [

@@ -8,11 +8,11 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 use super::metrics::Metrics;
-use crate::cli::admin::facts::facts_of;
-use crate::cli::analysis::doctor::{Patient, Severity, examine, request};
 use crate::clock::{self, Mono};
 use crate::counts::Family;
 use crate::rpc::{AdminAnswer, AdminCall, Client, NodeReport};
+use systole_admin::analysis::doctor::{Patient, Severity, examine, request};
+use systole_admin::ops::facts::facts_of;
 
 /// Interval for checking whether this node is the leader.
 const PAUSE: Duration = Duration::from_secs(60);

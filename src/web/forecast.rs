@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 
 use crate::cib::Cib;
-use crate::cli::analysis::forecast::Prospect;
 use crate::clock::Mono;
 use crate::counts::Family;
 use crate::rpc::ClusterStatus;
+use systole_admin::analysis::forecast::Prospect;
 
 /// Minimum interval between forecasts.
 const PAUSE_MS: u64 = 60_000;

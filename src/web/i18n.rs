@@ -157,13 +157,13 @@ pub(super) async fn choose(Query(choice): Query<Choice>) -> Response {
 /// names the argument that selects one.
 macro_rules! texts {
     ($($(#[$note:meta])* $key:ident $(($($put:tt)*))? $(-> $out:ident)? { en $en:tt de $de:tt zh $zh:tt })+) => {
-        impl $crate::web::i18n::Tongue {
-            $($crate::web::i18n::texts! { @text $key [$(#[$note])*] ($($($put)*)?) [$($out)?] $en $de $zh })+
+        impl $crate::i18n::Tongue {
+            $($crate::i18n::texts! { @text $key [$(#[$note])*] ($($($put)*)?) [$($out)?] $en $de $zh })+
         }
     };
     (@text $key:ident [$($note:tt)*] () [] $en:tt $de:tt $zh:tt) => {
         $($note)*
-        pub(in crate::web) fn $key(self) -> &'static str {
+        pub(crate) fn $key(self) -> &'static str {
             match self {
                 Self::En => $en,
                 Self::De => $de,
@@ -173,11 +173,11 @@ macro_rules! texts {
     };
     (@text $key:ident [$($note:tt)*] ($($name:ident: $kind:ty),+ $(,)?) [] $en:tt $de:tt $zh:tt) => {
         $($note)*
-        pub(in crate::web) fn $key(self, $($name: $kind),+) -> String {
+        pub(crate) fn $key(self, $($name: $kind),+) -> String {
             // One function per language, so that an unused argument causes a warning.
-            fn en($($name: $kind),+) -> String { $crate::web::i18n::texts!(@plain $en) }
-            fn de($($name: $kind),+) -> String { $crate::web::i18n::texts!(@plain $de) }
-            fn zh($($name: $kind),+) -> String { $crate::web::i18n::texts!(@plain $zh) }
+            fn en($($name: $kind),+) -> String { $crate::i18n::texts!(@plain $en) }
+            fn de($($name: $kind),+) -> String { $crate::i18n::texts!(@plain $de) }
+            fn zh($($name: $kind),+) -> String { $crate::i18n::texts!(@plain $zh) }
             match self {
                 Self::En => en($($name),+),
                 Self::De => de($($name),+),
@@ -187,10 +187,10 @@ macro_rules! texts {
     };
     (@text $key:ident [$($note:tt)*] ($($name:ident: $kind:ty),+ $(,)?) [Markup] $en:tt $de:tt $zh:tt) => {
         $($note)*
-        pub(in crate::web) fn $key(self, $($name: $kind),+) -> maud::Markup {
-            fn en($($name: $kind),+) -> maud::Markup { $crate::web::i18n::texts!(@markup ($($name)+) $en) }
-            fn de($($name: $kind),+) -> maud::Markup { $crate::web::i18n::texts!(@markup ($($name)+) $de) }
-            fn zh($($name: $kind),+) -> maud::Markup { $crate::web::i18n::texts!(@markup ($($name)+) $zh) }
+        pub(crate) fn $key(self, $($name: $kind),+) -> maud::Markup {
+            fn en($($name: $kind),+) -> maud::Markup { $crate::i18n::texts!(@markup ($($name)+) $en) }
+            fn de($($name: $kind),+) -> maud::Markup { $crate::i18n::texts!(@markup ($($name)+) $de) }
+            fn zh($($name: $kind),+) -> maud::Markup { $crate::i18n::texts!(@markup ($($name)+) $zh) }
             match self {
                 Self::En => en($($name),+),
                 Self::De => de($($name),+),
@@ -204,14 +204,14 @@ macro_rules! texts {
     (@plain $text:literal) => { format!($text) };
     // Values bound by a pattern would not be escaped, so only plain paths are allowed here.
     (@markup $names:tt { $by:ident: $($form:path => $text:literal),+ $(,)? }) => {
-        match $by { $($form => $crate::web::i18n::texts!(@put $names $text)),+ }
+        match $by { $($form => $crate::i18n::texts!(@put $names $text)),+ }
     };
     (@markup ($($name:ident)+) $text:literal) => {{
-        $(let $name = $crate::web::i18n::Put(&$name);)+
+        $(let $name = $crate::i18n::Put(&$name);)+
         maud::PreEscaped(format!($text))
     }};
     (@put ($($name:ident)+) $text:literal) => {{
-        $(#[allow(unused_variables, reason = "one of them chose the form")] let $name = $crate::web::i18n::Put(&$name);)+
+        $(#[allow(unused_variables, reason = "one of them chose the form")] let $name = $crate::i18n::Put(&$name);)+
         maud::PreEscaped(format!($text))
     }};
 }

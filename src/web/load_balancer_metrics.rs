@@ -4,9 +4,9 @@
 use std::net::SocketAddr;
 
 use crate::balance::status::Picture;
-use crate::cli::show::service_states::{Said, States};
 use crate::counts::Family;
 use crate::vrrp::status::Story;
+use systole_admin::show::service_states::{Said, States};
 
 /// All states of a VRRP speaker.
 const STATES: [&str; 4] = ["master", "backup", "contested", "fault"];
@@ -107,8 +107,8 @@ impl Families {
 mod tests {
     use super::*;
     use crate::cib::Cib;
-    use crate::cli::admin::facts::facts_of;
     use crate::xml::{Limits, parse};
+    use systole_admin::ops::facts::facts_of;
 
     #[test]
     fn configured_resources_have_series_before_any_report() {
@@ -120,9 +120,9 @@ mod tests {
             </clone><primitive id='gw' class='ocf' provider='systole' type='vrrp'/></resources><constraints/></configuration>\
             <status/></cib>";
         let cib = Cib::new(parse(text.as_bytes(), &Limits::CIB).expect("well-formed"));
-        let text = crate::web::exposition::write(
+        let text = crate::exposition::write(
             &of(&States::all(&facts_of(&cib))),
-            crate::web::exposition::Form::Prometheus,
+            crate::exposition::Form::Prometheus,
         );
         for line in [
             "systole_virtual_server_running{node=\"n2\",resource=\"lb\"} 0",

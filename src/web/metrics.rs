@@ -11,13 +11,13 @@ use super::forecast::Foresight;
 use super::outages::Outages;
 use super::{drbd, exporter, systole_metrics};
 use crate::cib::Cib;
-use crate::cli::admin::facts::facts_of;
-use crate::cli::admin::membership::Ring;
-use crate::cli::analysis::service::services;
 use crate::clock::Mono;
 use crate::counts::Family;
 use crate::process::Usage;
 use crate::rpc::{ClusterStatus, MetricsSettings, Paths, Tellers};
+use systole_admin::analysis::service::services;
+use systole_admin::ops::facts::facts_of;
+use systole_admin::ops::membership::Ring;
 
 /// Scrapes within this time share one response, so ten scrapers cost as much as one.
 const SHARED_MS: u64 = 1_000;

@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cli::analysis::service::Service;
 use crate::clock::Mono;
 use crate::counts::{Family, Kind};
+use systole_admin::analysis::service::Service;
 
 /// Outage state of every configured service.
 #[derive(Debug, Default)]

@@ -22,9 +22,9 @@ use super::exposition::Form;
 use super::metrics::Metrics;
 use super::subscribers::Pages;
 use super::{allowlist, api, backfill, findings, ui, watch};
-use crate::cli::admin::facts::facts_of;
 use crate::process::cannot_listen;
 use crate::rpc::{MetricsSettings, Paths, WebSettings};
+use systole_admin::ops::facts::facts_of;
 
 /// How long shutdown waits to find another node for clients to use.
 const LAST_WORD: Duration = Duration::from_secs(2);

@@ -7,11 +7,11 @@ use serde_json::Value;
 use super::load_balancer_metrics;
 use crate::cib::Cib;
 use crate::cib::config::moves::Move;
-use crate::cli::admin::facts::facts_of;
-use crate::cli::show;
 use crate::clock;
 use crate::counts::{Family, Kind};
 use crate::rpc::{ClusterStatus, PathState};
+use systole_admin::ops::facts::facts_of;
+use systole_admin::show;
 
 /// All mechanisms that can protect a node.
 const PROTECTION: [&str; 5] = ["fencing", "watchdog", "lease", "nothing", "unknown"];

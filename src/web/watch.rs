@@ -9,9 +9,9 @@ use tokio::sync::{Mutex, mpsc};
 
 use super::metrics::Metrics;
 use super::subscribers::Pages;
-use crate::cli::analysis::forecast::single_losses;
 use crate::clock::Mono;
 use crate::rpc::{AdminAnswer, AdminRequest, Client};
+use systole_admin::analysis::forecast::single_losses;
 
 /// Delay before reconnecting to the daemon.
 const AGAIN: Duration = Duration::from_secs(1);

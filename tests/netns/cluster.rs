@@ -59,7 +59,7 @@ pub(crate) const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 /// Virtual IP on the service network, where a host that is cut off from its peers can still reach
 /// the client.
 const SERVICE_VIP: Ipv4Addr = Ipv4Addr::new(10, 78, 0, 100);
-const EXAMPLE: &str = include_str!("../../src/demo/configurations/vip.crm");
+const EXAMPLE: &str = include_str!("../../src/lab/configurations/vip.crm");
 
 pub(crate) struct Stage<'a> {
     pub(crate) lab: &'a Lab,

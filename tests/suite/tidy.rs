@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// Top-level modules in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 33] = [
+/// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
+const ORDER: [&str; 30] = [
     "seeded",
     "terms",
     "xml",
@@ -35,16 +35,11 @@ const ORDER: [&str; 33] = [
     "alerts",
     "node",
     "rpc",
-    "cli",
-    "web",
-    "demo",
 ];
 
-/// The modules that wire the others together.
-const LAST: [&str; 2] = ["daemon", "main"];
-
-/// Separate crates within `src`. Their top-level modules count like those of the root crate.
-const CRATES: [&str; 2] = ["core/", "host/"];
+/// Crates that are a stack of components. Each of the other crates is one component, and the
+/// compiler checks its imports.
+const CRATES: [&str; 3] = ["core/", "host/", "cluster/"];
 
 /// Modules that never import each other; `node` and `daemon` connect them.
 const SIBLINGS: [&str; 7] = [
@@ -57,7 +52,7 @@ const SIBLINGS: [&str; 7] = [
     "alerts",
 ];
 
-/// Layers of the CLI, lowest first: a file imports its own layer and those below it.
+/// Layers of the crates `admin` and `cli`, lowest first: a file imports its own layer and those below it.
 const CLI: [&str; 28] = [
     "out",
     "terminal",
@@ -69,7 +64,7 @@ const CLI: [&str; 28] = [
     "scheduler_inputs",
     "bootstrap",
     "access",
-    "admin",
+    "ops",
     "show",
     "analysis",
     "change",
@@ -89,7 +84,7 @@ const CLI: [&str; 28] = [
     "tests",
 ];
 
-/// Shell commands and Pacemaker's tools never call each other: shared logic is in `admin`.
+/// Shell commands and Pacemaker's tools never call each other: shared logic is in `ops`.
 const FRONT_ENDS: [&str; 2] = ["cmd", "tools"];
 
 /// Maximum number of files in an import cycle.
@@ -155,6 +150,10 @@ impl Source {
             .next()
             .expect("split yields at least one part");
         first.strip_suffix(".rs").unwrap_or(first)
+    }
+
+    fn is_in_stack(&self) -> bool {
+        self.within() != self.name
     }
 
     fn is_test(&self) -> bool {
@@ -243,7 +242,7 @@ fn modules_import_only_earlier_modules() {
     let mut complaints = Vec::new();
     for source in sources().iter().filter(|source| !source.is_test()) {
         let component = source.component();
-        if LAST.contains(&component) || component == "lib" {
+        if !source.is_in_stack() || ["lib", "build"].contains(&component) {
             continue;
         }
         let Some(own) = place.get(component) else {
@@ -255,17 +254,13 @@ fn modules_import_only_earlier_modules() {
         };
         for (number, line) in source.code_lines() {
             for other in components_in(line) {
-                let wrong = if LAST.contains(&other) {
-                    "which wires the others and is imported by none"
-                } else if place.get(other).is_some_and(|other| other > own) {
+                let wrong = if place.get(other).is_some_and(|other| other > own) {
                     "which stands below it"
                 } else if component != other
                     && SIBLINGS.contains(&component)
                     && SIBLINGS.contains(&other)
                 {
                     "its sibling: they meet in `node`"
-                } else if component == "web" && ["raft", "policy"].contains(&other) {
-                    "which it knows through `cli` and `rpc`"
                 } else {
                     continue;
                 };
@@ -400,11 +395,12 @@ fn sources_have_no_todo_markers() {
     assert_none(complaints);
 }
 
-/// The module that a file is: `cli/admin/mod.rs` is `cli::admin`.
+/// The module that a file is: `admin/ops/mod.rs` is `admin::ops`.
 fn module(source: &Source) -> Vec<&str> {
     let name = source.within();
     let name = name.strip_suffix(".rs").unwrap_or(name);
     name.strip_suffix("/mod")
+        .or(name.strip_suffix("/lib"))
         .unwrap_or(name)
         .split('/')
         .collect()
@@ -442,7 +438,10 @@ fn read_paths<'t>(text: &'t str, before: &[&'t str], found: &mut Vec<Vec<&'t str
 fn absolute<'t>(module: &[&'t str], path: &[&'t str]) -> Vec<&'t str> {
     let ups = path.iter().take_while(|word| **word == "super").count();
     let (base, rest) = match path.first() {
-        Some(&"crate") => (&[][..], &path[1..]),
+        Some(&"crate") if module.first().is_some_and(|it| ORDER.contains(it)) => {
+            (&[][..], &path[1..])
+        }
+        Some(&"crate") => (&module[..1], &path[1..]),
         Some(&"self") => (module, &path[1..]),
         _ => (&module[..module.len().saturating_sub(ups)], &path[ups..]),
     };
@@ -478,8 +477,10 @@ fn cli_respects_its_layers() {
     let layer = |component: &str| CLI.iter().position(|known| *known == component);
     let mut complaints = Vec::new();
     let sources = sources();
-    let below = sources.iter().filter(|source| source.component() == "cli");
-    for source in below.filter(|source| !source.is_test() && source.name != "cli/mod.rs") {
+    let below = sources
+        .iter()
+        .filter(|source| ["admin", "cli"].contains(&source.component()));
+    for source in below.filter(|source| !source.is_test() && !source.name.ends_with("/lib.rs")) {
         let component = module(source)[1];
         let Some(own) = layer(component) else {
             complaints.push(format!(
@@ -489,7 +490,7 @@ fn cli_respects_its_layers() {
             continue;
         };
         for (number, path) in taken(source) {
-            let ["cli", other, ..] = path[..] else {
+            let [_, other, ..] = path[..] else {
                 continue;
             };
             let sibling = component != other
@@ -555,7 +556,9 @@ fn import_cycles_stay_small() {
         for (_, path) in taken(&sources[*at]) {
             // A parent that re-exports its children creates no cycle.
             let behind = path.len() > own.len() && path.starts_with(own);
-            if let Some(other) = file_of(&path).filter(|_| !behind) {
+            // A crate root imports the modules of lower crates for the whole crate.
+            let is_inside = |other: &usize| !behind && !sources[*other].name.ends_with("lib.rs");
+            if let Some(other) = file_of(&path).filter(is_inside) {
                 reached[*at][other] = true;
             }
         }

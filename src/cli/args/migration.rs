@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use crate::cli::import::Kind;
+use crate::import::Kind;
 
 use super::Committing;
 

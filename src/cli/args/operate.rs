@@ -45,7 +45,8 @@ pub struct Vouching {
 }
 
 /// Parses a duration of at least one second, with a unit or in ISO 8601 format.
-pub(crate) fn seconds(text: &str) -> Result<u64, String> {
+#[doc(hidden)]
+pub fn seconds(text: &str) -> Result<u64, String> {
     let iso = crate::terms::Duration::parse(text).map(|it| it.approximate_seconds());
     let plain = || {
         let ms = crate::terms::span::parse_ms(text).ok()?;

@@ -5,20 +5,18 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::{
+    args::{Cib, Committing},
     cib,
-    cli::{
-        admin::config_history::{configuration, entries, entry, recall},
-        args::{Cib, Committing},
-        failure::Failure,
-        shell::Shell,
-        show::{
-            changes::{NO_DIFFERENCE, line, lines_changed, text_of},
-            json_fields::moment,
-        },
-    },
+    failure::Failure,
     language::Secrets,
+    ops::config_history::{configuration, entries, entry, recall},
     raft::HistoryEntry,
     rpc::AdminRequest,
+    shell::Shell,
+    show::{
+        changes::{NO_DIFFERENCE, line, lines_changed, text_of},
+        json_fields::moment,
+    },
     terms::CrmExit,
     xml::{Element, Limits, parse, write},
 };
@@ -104,7 +102,8 @@ fn log(shell: &mut Shell, last: usize, as_values: bool) -> Result<(), Failure> {
 }
 
 /// Formats a history entry as JSON, with secrets masked.
-pub(crate) fn as_json(entry: &HistoryEntry) -> Value {
+#[doc(hidden)]
+pub fn as_json(entry: &HistoryEntry) -> Value {
     json!({
         "number": entry.number,
         "index": entry.index,

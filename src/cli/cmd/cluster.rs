@@ -1,16 +1,14 @@
 //! `crm cluster`: membership, leadership and the change log.
 
 use crate::{
-    cli::{
-        access::unexpected,
-        admin::{cluster::cluster_status, facts::facts_of, node::no_node, object, wait},
-        args::{Cluster, Doctor, Vouching},
-        failure::Failure,
-        shell::Shell,
-        show,
-    },
+    access::unexpected,
+    args::{Cluster, Doctor, Vouching},
+    failure::Failure,
+    ops::{cluster::cluster_status, facts::facts_of, node::no_node, object, wait},
     raft::MemberRole,
     rpc::{AdminAnswer, AdminRequest},
+    shell::Shell,
+    show,
     terms::DateTime,
     xml::Element,
 };
@@ -78,7 +76,7 @@ pub fn run(shell: &mut Shell, command: Cluster) -> Result<(), Failure> {
 fn passed(command: &[&str], words: Vec<String>) -> Result<(), Failure> {
     let mut all: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
     all.extend(words);
-    crate::cli::bootstrap::run(&all)
+    crate::bootstrap::run(&all)
 }
 
 fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {

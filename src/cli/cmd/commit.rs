@@ -3,21 +3,19 @@
 //! is still the same.
 
 use crate::{
-    cib::{Cib, patch, upgrade},
-    cli::{
-        admin::{configuration::Session, safeguards, wait},
-        analysis::{
-            forecast,
-            validate::{self, Finding},
-        },
-        args::Committing,
-        change::{
-            self, Tried, foresee, moved_on, quorum, version_of, waits_for_fencing, write_as_shown,
-        },
-        failure::Failure,
-        shell::Shell,
+    analysis::{
+        forecast,
+        validate::{self, Finding},
     },
+    args::Committing,
+    change::{
+        self, Tried, foresee, moved_on, quorum, version_of, waits_for_fencing, write_as_shown,
+    },
+    cib::{Cib, patch, upgrade},
     clock,
+    failure::Failure,
+    ops::{configuration::Session, safeguards, wait},
+    shell::Shell,
     terms::{CrmExit, DateTime, span},
     xml::Element,
 };

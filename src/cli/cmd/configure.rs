@@ -7,23 +7,21 @@ pub(crate) mod load;
 use std::path::Path;
 
 use crate::{
+    access::store,
+    analysis::validate,
+    args::{Committing, Configure},
     cib::{self, Cib, Command, Op, Target},
-    cli::{
-        access::store,
-        admin::{
-            configuration::{Session, put},
-            conflicts::{self, Asked},
-            facts::{facts_of, running_on},
-            run_agent::Task,
-        },
-        analysis::validate,
-        args::{Committing, Configure},
-        cmd::{commit::change, maintenance},
-        failure::Failure,
-        shell::Shell,
-        show::changes::mentions,
-    },
+    cmd::{commit::change, maintenance},
+    failure::Failure,
     language::{Document, KEYWORDS, Mode, Place, Secrets, value_text},
+    ops::{
+        configuration::{Session, put},
+        conflicts::{self, Asked},
+        facts::{facts_of, running_on},
+        run_agent::Task,
+    },
+    shell::Shell,
+    show::changes::mentions,
     terms::CrmExit,
     xml::{Element, write},
 };
@@ -543,7 +541,7 @@ pub fn is_statement(word: &str) -> bool {
 /// Validates and commits the pending changes without asking for confirmation.
 #[doc(hidden)]
 pub fn commit(shell: &mut Shell, force: bool) -> Result<(), Failure> {
-    let at_once = crate::cli::args::Committing {
+    let at_once = crate::args::Committing {
         yes: true,
         ..Default::default()
     };

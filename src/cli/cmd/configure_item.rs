@@ -5,13 +5,11 @@ use std::time::Duration;
 
 use crate::{
     cib::{Cib, Command, Op, Target, config::options},
-    cli::{
-        admin::{agents, object, resource::no_resource},
-        cmd::commit::change,
-        failure::Failure,
-        shell::Shell,
-    },
+    cmd::commit::change,
+    failure::Failure,
+    ops::{agents, object, resource::no_resource},
     process::{self, How, Spec},
+    shell::Shell,
     terms::{CrmExit, span},
     xml::{self, Element, Limits},
 };

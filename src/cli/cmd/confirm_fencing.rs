@@ -2,19 +2,17 @@
 //! so an interactive user is shown the consequences first. Scripts are not prompted.
 
 use crate::{
+    analysis::{fencing_attempts::Shots, forecast},
+    args::Vouching,
+    change::{is_on, is_two_nodes, vouched},
     cib::Cib,
-    cli::{
-        admin::facts::facts_of,
-        analysis::{fencing_attempts::Shots, forecast},
-        args::Vouching,
-        change::{is_on, is_two_nodes, vouched},
-        failure::Failure,
-        shell::Shell,
-        show::Fencing,
-    },
     clock,
+    failure::Failure,
+    ops::facts::facts_of,
     policy::{Input, NodeIdx, facts::Facts},
     rpc::{AdminRequest, ClusterStatus},
+    shell::Shell,
+    show::Fencing,
     simulate::Draft,
     terms::CrmExit,
 };
@@ -136,7 +134,7 @@ fn told(
 /// Returns the actions that follow once the node is considered off; `None` if ACLs hide part of the
 /// CIB.
 fn follows(cib: &Cib, name: &str, status: Option<&ClusterStatus>) -> Option<Vec<String>> {
-    if !crate::cli::access::hidden(cib).is_empty() {
+    if !crate::access::hidden(cib).is_empty() {
         return None;
     }
     let input = Input {

@@ -2,11 +2,9 @@
 //! confirmation; otherwise a warning explains their effect.
 
 use crate::{
-    cli::{
-        admin::conflicts::{self, Asked, Rival},
-        failure::Failure,
-        shell::Shell,
-    },
+    failure::Failure,
+    ops::conflicts::{self, Asked, Rival},
+    shell::Shell,
     xml::Element,
 };
 

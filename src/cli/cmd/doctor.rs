@@ -3,23 +3,22 @@
 use serde_json::{Value, json};
 
 use crate::{
-    cli::{
-        access::Access,
-        admin::{
-            cluster::{cluster_status, reports},
-            facts::facts_of,
-        },
-        analysis::doctor::{Finding, Patient, Severity, examine, request},
-        args::Doctor,
-        failure::Failure,
-        shell::Shell,
-    },
+    access::Access,
+    analysis::doctor::{Finding, Patient, Severity, examine, request},
+    args::Doctor,
     clock,
+    failure::Failure,
+    ops::{
+        cluster::{cluster_status, reports},
+        facts::facts_of,
+    },
+    shell::Shell,
     terms::CrmExit,
 };
 
 /// Runs all checks.
-pub(crate) fn found(access: &mut dyn Access) -> Result<Vec<Finding>, Failure> {
+#[doc(hidden)]
+pub fn found(access: &mut dyn Access) -> Result<Vec<Finding>, Failure> {
     let cib = access.cib()?;
     let facts = facts_of(&cib);
     let (cluster, nodes) = if access.live() {
@@ -80,7 +79,8 @@ fn as_text(it: &Finding) -> String {
 }
 
 /// Formats a finding as JSON.
-pub(crate) fn as_json(it: &Finding) -> Value {
+#[doc(hidden)]
+pub fn as_json(it: &Finding) -> Value {
     json!({
         "severity": match it.severity {
             Severity::Danger => "danger",

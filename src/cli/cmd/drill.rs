@@ -6,21 +6,19 @@ mod live;
 use serde_json::{Value, json};
 
 use crate::{
-    cib::Cib,
-    cli::{
-        access::Access,
-        admin::{cluster::cluster_status, facts::facts_of},
-        analysis::{
-            forecast::{self, Fate, Verdict, away, fate_text, list},
-            quorum::Votes,
-            takeover::{self, Wait},
-        },
-        args::Drill,
-        failure::Failure,
-        shell::Shell,
+    access::Access,
+    analysis::{
+        forecast::{self, Fate, Verdict, away, fate_text, list},
+        quorum::Votes,
+        takeover::{self, Wait},
     },
+    args::Drill,
+    cib::Cib,
     clock,
+    failure::Failure,
+    ops::{cluster::cluster_status, facts::facts_of},
     policy::facts::Facts,
+    shell::Shell,
     terms::CrmExit,
 };
 
@@ -72,7 +70,8 @@ pub fn run(shell: &mut Shell, drill: &Drill) -> Result<(), Failure> {
 
 /// The failure to simulate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Loss {
+#[doc(hidden)]
+pub enum Loss {
     /// One node.
     Node(String),
     /// All nodes of a site at once.
@@ -87,11 +86,8 @@ pub(crate) enum Loss {
 }
 
 /// Simulates the failure and returns one result per scenario.
-pub(crate) fn verdicts(
-    access: &mut dyn Access,
-    cib: &Cib,
-    loss: &Loss,
-) -> Result<Vec<Verdict>, Failure> {
+#[doc(hidden)]
+pub fn verdicts(access: &mut dyn Access, cib: &Cib, loss: &Loss) -> Result<Vec<Verdict>, Failure> {
     let cluster = match access.live() {
         true => Some(cluster_status(access)?),
         false => None,
@@ -229,7 +225,8 @@ fn waits_text(verdict: &Verdict) -> String {
 }
 
 /// Formats a drill result as JSON.
-pub(crate) fn as_json(verdict: &Verdict) -> Value {
+#[doc(hidden)]
+pub fn as_json(verdict: &Verdict) -> Value {
     let fate = |(rsc, fate): &(String, Fate)| {
         let it = verdict.interruptions.iter().find(|it| it.rsc == *rsc);
         let (word, nodes) = match fate {

@@ -3,11 +3,8 @@
 use std::path::Path;
 
 use crate::{
-    cli::{
-        access::store, admin::configuration::rewrite, cmd::commit::change, failure::Failure,
-        shell::Shell, waiting::Elsewhere,
-    },
-    terms::CrmExit,
+    access::store, cmd::commit::change, failure::Failure, ops::configuration::rewrite,
+    shell::Shell, terms::CrmExit, waiting::Elsewhere,
 };
 
 /// Edits these objects, or all if `ids` is empty.

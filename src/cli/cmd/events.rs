@@ -12,17 +12,15 @@ use serde_json::{Value, json};
 
 use super::{history, history_inspect};
 use crate::{
+    access::Access,
+    analysis::events::{Event, Kind, Operations, done_by_agents, remembered},
     cib::Cib,
-    cli::{
-        access::Access,
-        admin::{object, transition_archive},
-        analysis::events::{Event, Kind, Operations, done_by_agents, remembered},
-        failure::Failure,
-        scheduler_inputs,
-        shell::{Shell, View},
-        show::json_fields::moment,
-    },
+    failure::Failure,
+    ops::{object, transition_archive},
     rpc::Paths,
+    scheduler_inputs,
+    shell::{Shell, View},
+    show::json_fields::moment,
     terms::{CrmExit, DateTime},
     xml::Element,
 };
@@ -154,7 +152,7 @@ fn names_in(root: &Element) -> BTreeSet<&str> {
 
 /// Returns as JSON the events since `since_s` for these nodes and resources, or for all if none are
 /// given.
-pub(crate) fn recorded(
+pub fn recorded(
     access: &mut dyn Access,
     data: &Path,
     about: &[String],
@@ -257,7 +255,7 @@ fn journal(from_s: Option<i64>, to_s: Option<i64>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::analysis::events::done;
+    use crate::analysis::events::done;
     use crate::xml::{Limits, parse};
 
     #[test]

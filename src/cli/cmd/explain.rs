@@ -5,18 +5,16 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::{
+    access::{self, Access},
+    analysis::explain::{Asked, agent_output, node, resource, transition},
+    args::Explain,
     cib::Cib,
-    cli::{
-        access::{self, Access},
-        admin::{resource::no_resource, transition_archive},
-        analysis::explain::{Asked, agent_output, node, resource, transition},
-        args::Explain,
-        failure::Failure,
-        scheduler_inputs,
-        shell::Shell,
-    },
+    failure::Failure,
+    ops::{resource::no_resource, transition_archive},
     policy::{NodeIdx, RscIdx},
     rpc::Paths,
+    scheduler_inputs,
+    shell::Shell,
     terms::CrmExit,
     xml::Limits,
 };
@@ -90,7 +88,8 @@ fn answers(access: &mut dyn Access, asked: &Asked, rsc: RscIdx, only: Option<Nod
 }
 
 /// Explains a resource as JSON, given its id and an optional node name.
-pub(crate) fn of_resource(
+#[doc(hidden)]
+pub fn of_resource(
     access: &mut dyn Access,
     id: &str,
     only: Option<&str>,
@@ -104,14 +103,16 @@ pub(crate) fn of_resource(
 }
 
 /// Explains a node's state and resources as JSON.
-pub(crate) fn of_node(access: &mut dyn Access, name: &str) -> Result<Value, Failure> {
+#[doc(hidden)]
+pub fn of_node(access: &mut dyn Access, name: &str) -> Result<Value, Failure> {
     let asked = Asked::present(access)?;
     let node = asked.node(name)?;
     Ok(node::explain(&asked, node, false).1)
 }
 
 /// Explains each action of a saved transition as JSON.
-pub(crate) fn of_transition(kept: scheduler_inputs::Saved) -> Value {
+#[doc(hidden)]
+pub fn of_transition(kept: scheduler_inputs::Saved) -> Value {
     let name = kept.name.to_string();
     transition::explain(&decided(kept), Some(&name)).1
 }

@@ -6,19 +6,17 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::{
-    cli::{
-        access::Access,
-        admin::{
-            plan::summary,
-            transition_archive::{self, Kept},
-        },
-        args::History,
-        failure::Failure,
-        scheduler_inputs,
-        shell::Shell,
+    access::Access,
+    args::History,
+    failure::Failure,
+    ops::{
+        plan::summary,
+        transition_archive::{self, Kept},
     },
     policy::{Input, schedule},
     rpc::Paths,
+    scheduler_inputs,
+    shell::Shell,
     terms::{CrmExit, DateTime},
     xml::Element,
 };
@@ -27,7 +25,8 @@ use crate::{
 const DEEDS: usize = 3;
 
 /// Summary of one transition.
-pub(crate) struct Line {
+#[doc(hidden)]
+pub struct Line {
     name: String,
     /// The name in the form that commands accept.
     shown: String,
@@ -81,7 +80,8 @@ fn none_kept_in(data: &Path) -> Failure {
 
 /// Returns the latest transitions of all nodes, oldest first, and the nodes whose transitions are
 /// unavailable.
-pub(crate) fn of_all(
+#[doc(hidden)]
+pub fn of_all(
     access: &mut dyn Access,
     data: &Path,
     last: usize,
@@ -96,7 +96,8 @@ pub(crate) fn of_all(
 }
 
 /// Summarizes one transition saved on `node`.
-pub(crate) fn of_one(node: &str, saved: &scheduler_inputs::Saved) -> Line {
+#[doc(hidden)]
+pub fn of_one(node: &str, saved: &scheduler_inputs::Saved) -> Line {
     let kept = Kept {
         kept_ms: 0,
         name: saved.name,
@@ -223,7 +224,8 @@ fn as_text(line: &Line, deeds: usize) -> String {
 }
 
 /// Formats a transition summary as JSON.
-pub(crate) fn as_json(line: &Line) -> Value {
+#[doc(hidden)]
+pub fn as_json(line: &Line) -> Value {
     json!({
         "input": line.name,
         "transition": line.transition,

@@ -5,20 +5,19 @@ use regex::Regex;
 
 use super::{events, explain, history, shadow};
 use crate::{
+    access,
+    args::{Explain, Past},
     cib::Cib,
-    cli::{
-        access,
-        admin::facts::facts_of,
-        args::{Explain, Past},
-        failure::Failure,
-        scheduler_inputs,
-        shell::Shell,
-        show::{self, changes::lines_changed},
-    },
-    clock, graph,
+    clock,
+    failure::Failure,
+    graph,
     language::{Document, Secrets},
+    ops::facts::facts_of,
     policy::{Input, schedule},
     rpc::Paths,
+    scheduler_inputs,
+    shell::Shell,
+    show::{self, changes::lines_changed},
     terms::{CrmExit, DateTime},
     xml::Element,
 };
@@ -214,7 +213,8 @@ impl Form {
 }
 
 /// Renders a saved transition as SVG.
-pub(crate) fn svg(kept: scheduler_inputs::Saved) -> String {
+#[doc(hidden)]
+pub fn svg(kept: scheduler_inputs::Saved) -> String {
     let kept = Kept::of(kept.cib);
     drawn(&kept.root, kept.time_s, Form::Svg)
 }
@@ -339,7 +339,7 @@ pub(super) fn time_of(input: &str) -> Result<i64, Failure> {
 
 // Released library paths.
 #[doc(hidden)]
-pub use crate::cli::shell::View;
+pub use crate::shell::View;
 
 #[cfg(test)]
 mod tests {

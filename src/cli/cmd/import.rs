@@ -6,15 +6,12 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use crate::{
-    blocks,
-    cli::{
-        args, decode,
-        failure::Failure,
-        import::{self, Broken, Import, Source, Surroundings},
-        scheduler_inputs,
-        shell::Shell,
-    },
+    args, blocks, decode,
+    failure::Failure,
+    import::{self, Broken, Import, Source, Surroundings},
     rpc::Paths,
+    scheduler_inputs,
+    shell::Shell,
     terms::CrmExit,
     xml::Limits,
 };

@@ -1,19 +1,17 @@
 //! `crm maintenance`: switches maintenance mode and runs agent actions manually.
 
 use crate::{
-    cli::{
-        admin::{
-            attribute::{self, Place},
-            facts::facts_of,
-            object::Set,
-            resource::no_resource,
-            run_agent::{self, Subject, Task},
-        },
-        args::Maintenance,
-        failure::Failure,
-        shell::Shell,
-        show,
+    args::Maintenance,
+    failure::Failure,
+    ops::{
+        attribute::{self, Place},
+        facts::facts_of,
+        object::Set,
+        resource::no_resource,
+        run_agent::{self, Subject, Task},
     },
+    shell::Shell,
+    show,
     terms::CrmExit,
 };
 

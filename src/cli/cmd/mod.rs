@@ -14,7 +14,8 @@ mod conflicting_attributes;
 pub mod doctor;
 pub mod drill;
 mod edit;
-pub(crate) mod events;
+#[doc(hidden)]
+pub mod events;
 pub mod explain;
 pub mod history;
 pub mod history_inspect;

@@ -1,18 +1,16 @@
 //! `crm node`: standby, maintenance, attributes, fencing and removal of nodes.
 
 use crate::{
-    cli::{
-        admin::{
-            conflicts::{self, Asked},
-            facts::facts_of,
-            node::{self, known, local_name, no_node},
-            object::{self, Set},
-        },
-        args::Node,
-        failure::Failure,
-        shell::Shell,
-    },
+    args::Node,
+    failure::Failure,
     language::{Document, Place},
+    ops::{
+        conflicts::{self, Asked},
+        facts::facts_of,
+        node::{self, known, local_name, no_node},
+        object::{self, Set},
+    },
+    shell::Shell,
     terms::CrmExit,
     xml::{Element, write},
 };

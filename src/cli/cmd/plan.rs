@@ -1,11 +1,9 @@
 //! Shows the transition for a CIB in `crm_simulate` format.
 
 use crate::{
-    cli::{
-        cmd::simulate::{self, Shown, Source},
-        failure::Failure,
-        shell::Shell,
-    },
+    cmd::simulate::{self, Shown, Source},
+    failure::Failure,
+    shell::Shell,
     terms::CrmExit,
     xml::Element,
 };

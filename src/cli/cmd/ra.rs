@@ -1,16 +1,14 @@
 //! `crm ra`: lists the locally installed agents and shows their metadata.
 
 use crate::{
-    cli::{
-        admin::{
-            agents,
-            run_agent::{self, Subject, Task},
-        },
-        args::Ra,
-        failure::Failure,
-        shell::Shell,
-        show,
+    args::Ra,
+    failure::Failure,
+    ops::{
+        agents,
+        run_agent::{self, Subject, Task},
     },
+    shell::Shell,
+    show,
     terms::CrmExit,
     xml::{self, Element, Limits},
 };

@@ -1,26 +1,24 @@
 //! `crm resource`: starts, stops, moves and inspects resources.
 
 use crate::{
+    args::Resource,
     cib::{Cib, config::constraint},
-    cli::{
-        admin::{
-            attribute,
-            facts::{facts_of, known_node},
-            fail_count::Failures,
-            moves::{self, Aim, end_after, usual_end},
-            node::no_node,
-            object::{self, Set},
-            resource::{self, no_resource, put_pair},
-            restart::restart,
-        },
-        args::Resource,
-        cmd::simulate::Shown,
-        failure::Failure,
-        shell::Shell,
-        show,
-    },
     clock,
+    cmd::simulate::Shown,
+    failure::Failure,
     language::Document,
+    ops::{
+        attribute,
+        facts::{facts_of, known_node},
+        fail_count::Failures,
+        moves::{self, Aim, end_after, usual_end},
+        node::no_node,
+        object::{self, Set},
+        resource::{self, no_resource, put_pair},
+        restart::restart,
+    },
+    shell::Shell,
+    show,
     terms::{CrmExit, DateTime, Duration},
     xml::Element,
 };
@@ -94,12 +92,12 @@ fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     let cib = shell.cib()?;
     let facts = facts_of(&cib);
     if ids.is_empty() {
-        let wanted = crate::cli::show::Wanted {
+        let wanted = crate::show::Wanted {
             inactive: true,
             ..Default::default()
         };
-        let mut page = crate::cli::show::Page::new();
-        page.entry(0, &crate::cli::show::resource_list(&facts, &wanted));
+        let mut page = crate::show::Page::new();
+        page.entry(0, &crate::show::resource_list(&facts, &wanted));
         return shell.say(page.text());
     }
     for id in ids {
@@ -153,7 +151,7 @@ fn aim(shell: &mut Shell, cib: &Cib, words: &[String], prefer: bool) -> Result<A
                 Failure::usage("the time after `for` is missing").cure("for example: for 30m")
             })?;
             aim.until = Some(end_after(
-                crate::cli::args::seconds(time).map_err(Failure::usage)?,
+                crate::args::seconds(time).map_err(Failure::usage)?,
             ));
         } else if let Some(duration) = Duration::parse(word).filter(|_| word.starts_with('P')) {
             let end = DateTime::from_epoch(clock::wall_s()).plus(&duration);

@@ -4,22 +4,20 @@
 use std::path::{Path, PathBuf};
 
 use crate::{
-    cli::{
-        access::question,
-        admin::{
-            agents,
-            facts::{facts_of, running_on},
-            node::members,
-            object::{self, Set},
-            resource::{no_resource, put_pair},
-        },
-        args,
-        failure::Failure,
-        shell::Shell,
+    access::question,
+    args,
+    failure::Failure,
+    ops::{
+        agents,
+        facts::{facts_of, running_on},
+        node::members,
+        object::{self, Set},
+        resource::{no_resource, put_pair},
     },
     policy::facts::NodeKind,
     process::secrets::{self, REFERENCE, Secret},
     rpc::{SecretAsk, SecretTold},
+    shell::Shell,
     terms::CrmExit,
     xml::digest,
 };

@@ -4,19 +4,17 @@
 use std::{ffi::OsStr, fs, path::Path};
 
 use crate::{
+    access::{self, behind_shadow, reach},
     cib::{Cib, SCHEMA},
-    cli::{
-        access::{self, behind_shadow, reach},
-        admin::{
-            shadow::{self, checked},
-            transition_archive,
-        },
-        failure::Failure,
-        scheduler_inputs,
-        shell::Shell,
-        show::changes::lines_changed,
+    failure::Failure,
+    ops::{
+        shadow::{self, checked},
+        transition_archive,
     },
     rpc::Paths,
+    scheduler_inputs,
+    shell::Shell,
+    show::changes::lines_changed,
     terms::CrmExit,
     xml::{Element, Limits, write},
 };

@@ -1,6 +1,6 @@
 //! `crm site`: the tickets of this site.
 
-use crate::cli::{admin::ticket, args::Site, failure::Failure, shell::Shell};
+use crate::{args::Site, failure::Failure, ops::ticket, shell::Shell};
 
 /// Runs a `crm site` subcommand.
 pub(crate) fn run(shell: &mut Shell, command: &Site) -> Result<(), Failure> {

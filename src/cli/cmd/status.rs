@@ -8,36 +8,34 @@ use std::{
 use serde_json::{Value, json};
 
 use crate::{
+    access::{self, Access},
+    analysis::{problems, takeover},
+    args::{Status, StatusWord},
     cib::Cib,
-    cli::{
-        access::{self, Access},
-        admin::{
-            cluster::{coordinator, quorate},
-            config_history::wishes,
-            facts::facts_of,
-        },
-        analysis::{problems, takeover},
-        args::{Status, StatusWord},
-        failure::Failure,
-        shell::Shell,
-        show::{
-            self, Entry, Fencing, Page, Wanted,
-            monitor::{self, Change, Form, Look, Sections},
-        },
-        terminal::{
-            self,
-            keyboard::{self, Keyboard},
-        },
-        waiting::Waiting,
-    },
     clock,
+    failure::Failure,
+    ops::{
+        cluster::{coordinator, quorate},
+        config_history::wishes,
+        facts::facts_of,
+    },
     policy::{
         RscIdx,
         facts::{Facts, Kind},
     },
     raft::{Member, MemberRole},
     rpc::{ClusterStatus, DISK_FULL_MIB, DISK_HANGS_MS, TrialNote},
+    shell::Shell,
+    show::{
+        self, Entry, Fencing, Page, Wanted,
+        monitor::{self, Change, Form, Look, Sections},
+    },
+    terminal::{
+        self,
+        keyboard::{self, Keyboard},
+    },
     terms::DateTime,
+    waiting::Waiting,
 };
 
 /// Runs `crm status`.
@@ -117,7 +115,8 @@ fn by_sections(status: &Status) -> Option<Look> {
 }
 
 /// Returns the full status as JSON.
-pub(crate) fn value(access: &mut dyn Access) -> Result<Value, Failure> {
+#[doc(hidden)]
+pub fn value(access: &mut dyn Access) -> Result<Value, Failure> {
     let (cib, cluster) = access.whole()?;
     let wishes = wishes(access, &cib);
     let mut value = as_json(&cib, &facts_of(&cib), cluster.as_ref());
@@ -507,7 +506,7 @@ fn resource(facts: &Facts, rsc: RscIdx) -> Value {
                 Some(provider) => format!("{}:{provider}:{}", it.agent.class, it.agent.kind),
                 None => format!("{}:{}", it.agent.class, it.agent.kind),
             },
-            "role": crate::cli::show::shown_role(facts, rsc).to_string(),
+            "role": crate::show::shown_role(facts, rsc).to_string(),
             "active": !nodes.is_empty(),
             "nodes": nodes,
             "pending": it.pending.as_ref().map(|pending| pending.task.to_string()),

@@ -1,12 +1,10 @@
 //! `crm resource trace` and `untrace`: enables or disables agent tracing for selected operations.
 
 use crate::{
-    cli::{
-        admin::{object, resource::no_resource},
-        args::Trace,
-        failure::Failure,
-        shell::Shell,
-    },
+    args::Trace,
+    failure::Failure,
+    ops::{object, resource::no_resource},
+    shell::Shell,
     terms::{CrmExit, span},
     xml::Element,
 };

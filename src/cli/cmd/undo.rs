@@ -2,18 +2,16 @@
 //! it twice goes back two changes.
 
 use crate::{
-    cli::{
-        admin::{
-            agent_state,
-            config_history::{configuration, entries, entry, with_nodes_of},
-        },
-        args::Undo,
-        failure::Failure,
-        shell::Shell,
-        show::changes::told,
+    args::Undo,
+    failure::Failure,
+    ops::{
+        agent_state,
+        config_history::{configuration, entries, entry, with_nodes_of},
     },
     raft::HistoryEntry,
     rpc::AdminRequest,
+    shell::Shell,
+    show::changes::told,
     terms::CrmExit,
 };
 

@@ -1,10 +1,7 @@
 //! crmsh commands that are unsupported or have a different equivalent. Each returns an error that
 //! names the alternative.
 
-use crate::{
-    cli::{admin::membership::Ring, failure::Failure, shell::Shell, show::quorum},
-    terms::CrmExit,
-};
+use crate::{failure::Failure, ops::membership::Ring, shell::Shell, show::quorum, terms::CrmExit};
 
 /// Each command, why it is unsupported, and the alternative.
 const ANSWERS: &[(&str, &str, &str)] = &[

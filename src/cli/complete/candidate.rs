@@ -6,20 +6,20 @@ use crate::xml::Element;
 
 /// A completion candidate.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-pub(crate) struct Candidate {
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Candidate {
     /// The text to insert. If it ends in `=` or `:`, the word continues.
-    pub(crate) text: String,
+    pub text: String,
     /// A description; empty if there is none.
-    pub(crate) help: String,
+    pub help: String,
     /// The default value.
-    pub(crate) default: Option<String>,
+    pub default: Option<String>,
     /// The unit of a plain number: `s` or `%`.
-    pub(crate) unit: Option<&'static str>,
+    pub unit: Option<&'static str>,
     /// The allowed values; empty if the value is not an enumeration.
-    pub(crate) values: Vec<String>,
+    pub values: Vec<String>,
     /// Whether the parameter is required.
-    pub(crate) required: bool,
+    pub required: bool,
 }
 
 impl Candidate {

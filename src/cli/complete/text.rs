@@ -10,15 +10,15 @@ use super::{Candidate, EVERYWHERE, Names, Words, names_in};
 
 /// The completions at a position in a text.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Offer {
+pub struct Offer {
     /// Start offset of the word being completed.
-    pub(crate) from: usize,
+    pub from: usize,
     /// The candidates.
-    pub(crate) words: Vec<Candidate>,
+    pub words: Vec<Candidate>,
 }
 
 /// Returns the completions at offset `at` in a text of `crm configure` statements.
-pub(crate) fn in_text(cib: &Cib, text: &str, at: usize) -> Offer {
+pub fn in_text(cib: &Cib, text: &str, at: usize) -> Offer {
     let written = &text[..at];
     let statement = begin(written);
     let from = written.trim_end_matches(|c: char| !c.is_whitespace()).len();

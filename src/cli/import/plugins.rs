@@ -1,7 +1,7 @@
 //! Detects unsupported resources: cluster-glue plugins and resources that require Corosync.
 
 use crate::{
-    cli::admin::{corosync, glue_plugins},
+    ops::{corosync, glue_plugins},
     xml::Element,
 };
 

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::session_on;
-use crate::cli::scheduler_inputs;
+use crate::scheduler_inputs;
 use crate::xml::{Limits, parse};
 
 /// A three-node cluster with a fence device on h1. Each resource in `running` is started on the

@@ -6,21 +6,19 @@ use std::io::{Read as _, Write as _};
 
 use crate::{
     attributes::{Answer, Refusal, Request, Wait, Which},
-    cli::{
-        admin::{
-            attribute::{self, known},
-            attribute_manager,
-            node::attribute_node,
-            object,
-        },
-        decode,
-        failure::Failure,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
+    decode,
+    failure::Failure,
+    ops::{
+        attribute::{self, known},
+        attribute_manager,
+        node::attribute_node,
+        object,
     },
     terms::{CrmExit, NodeName, span},
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::Element,
 };
 
@@ -245,7 +243,7 @@ fn show(
                 .with("value", value)
                 .with("host", host.as_str())
         });
-        let whole = crate::cli::show::xml::envelope("attrd_updater", elements, CrmExit::OK, &[]);
+        let whole = crate::show::xml::envelope("attrd_updater", elements, CrmExit::OK, &[]);
         write!(tool.out, "{}", crate::xml::write::pretty(&whole))?;
         return Ok(());
     }

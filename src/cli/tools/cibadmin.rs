@@ -4,12 +4,10 @@ use std::io::{IsTerminal, Read, Write as _};
 
 use crate::{
     cib::{Cib, Command, Flags, Op, Target, acl::Acl, patch},
-    cli::{
-        failure::Failure,
-        show::xml::text_element,
-        tools::{options::Options, tool::Tool},
-    },
+    failure::Failure,
+    show::xml::text_element,
     terms::CrmExit,
+    tools::{options::Options, tool::Tool},
     xml::{Element, Limits, XPath, digest, parse, write},
 };
 

@@ -4,17 +4,15 @@
 use std::{io::Read, path::PathBuf};
 
 use crate::{
+    access,
+    analysis::validate,
     cib::{config::chains, upgrade},
-    cli::{
-        access,
-        analysis::validate,
-        failure::Failure,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
+    failure::Failure,
     terms::CrmExit,
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::{self, Element, Limits, write},
 };
 

@@ -1,17 +1,15 @@
 //! `crmadmin`: lists the nodes, the DC and the controller state.
 
 use crate::{
-    cli::{
-        access::unexpected,
-        admin::object,
-        failure::Failure,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
+    access::unexpected,
+    failure::Failure,
+    ops::object,
     rpc::{AdminAnswer, AdminRequest, ClusterStatus},
     terms::{CrmExit, DateTime},
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::Element,
 };
 

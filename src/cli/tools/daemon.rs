@@ -3,15 +3,13 @@
 
 use crate::{
     cib::config::options::ClusterOption,
-    cli::{
-        failure::Failure,
-        show::daemon,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
+    failure::Failure,
+    show::daemon,
     terms::FEATURE_SET,
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::write,
 };
 

@@ -4,15 +4,13 @@ use std::io::Read;
 
 use crate::{
     cib::{Change, Patch, Version, patch},
-    cli::{
-        failure::Failure,
-        show::xml::text_element,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
+    failure::Failure,
+    show::xml::text_element,
     terms::CrmExit,
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::{Element, Limits, Node, parse, write},
 };
 

@@ -2,16 +2,14 @@
 //! full.
 
 use crate::{
-    cli::{
-        failure::Failure,
-        show::xml::text_element,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
     clock,
+    failure::Failure,
+    show::xml::text_element,
     terms::{CrmExit, DateTime, Duration},
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::Element,
 };
 

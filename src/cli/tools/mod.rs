@@ -7,7 +7,8 @@ pub mod attrd_updater;
 pub mod attribute;
 pub mod cibadmin;
 pub mod codes;
-pub(crate) mod corosync;
+#[doc(hidden)]
+pub mod corosync;
 pub mod crm_mon;
 pub mod crm_verify;
 pub mod crmadmin;
@@ -31,9 +32,9 @@ pub(crate) mod tool;
 #[doc(hidden)]
 pub use attrd_updater as updater;
 #[doc(hidden)]
-pub use crmadmin as admin;
+pub use crmadmin as ops;
 #[doc(hidden)]
 pub use {
-    crate::cli::dispatch::{called_as, names},
+    crate::dispatch::{called_as, names},
     tool::Tool,
 };

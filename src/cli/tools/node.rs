@@ -1,19 +1,17 @@
 //! `crm_node`: shows the local node's identity and the cluster membership.
 
 use crate::{
+    access::unexpected,
     cib::Cib,
-    cli::{
-        access::unexpected,
-        admin::{cluster, facts::facts_of, node::local_node},
-        failure::Failure,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
+    failure::Failure,
+    ops::{cluster, facts::facts_of, node::local_node},
     policy::facts::Node,
     rpc::{AdminAnswer, AdminRequest},
     terms::CrmExit,
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::Element,
 };
 

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use crate::cli::failure::Failure;
+use crate::failure::Failure;
 
 use super::{option_help, tool::Tool};
 

@@ -2,16 +2,14 @@
 //! so the rule must have exactly one date expression.
 
 use crate::{
-    cli::{
-        failure::Failure,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
     clock,
+    failure::Failure,
     policy::{DateVerdict, judge_date},
     terms::{CrmExit, DateTime},
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::{self, Element, Limits},
 };
 

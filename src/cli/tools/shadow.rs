@@ -11,19 +11,16 @@ use std::{
 };
 
 use crate::{
+    access, api_version,
     cib::patch,
-    cli::{
-        access,
-        admin::shadow,
-        api_version,
-        failure::Failure,
-        show::xml::text_element,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
+    failure::Failure,
+    ops::shadow,
+    show::xml::text_element,
     terms::CrmExit,
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::{Element, write},
 };
 

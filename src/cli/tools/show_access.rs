@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     cib::acl::Right,
-    cli::out::visible,
+    out::visible,
     xml::{Element, Node, write},
 };
 

@@ -1,16 +1,14 @@
 //! `crm_standby` and `crm_failcount`: shortcuts for the two most commonly used node attributes.
 
 use crate::{
-    cli::{
-        admin::{fail_count::Failures, node::local_node, object},
-        failure::Failure,
-        tools::{
-            attribute,
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
+    failure::Failure,
+    ops::{fail_count::Failures, node::local_node, object},
     terms::span,
+    tools::{
+        attribute,
+        options::{Options, help, version},
+        tool::Tool,
+    },
 };
 
 const STANDBY: &[(char, &str, bool)] = &[

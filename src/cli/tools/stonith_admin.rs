@@ -4,20 +4,18 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    cli::{
-        access::{question, unexpected},
-        admin::{agents, facts::facts_of, node::no_node},
-        failure::Failure,
-        show::{Fencing, Wanted, xml::text_element},
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
+    access::{question, unexpected},
     clock,
+    failure::Failure,
     fencer::{self, Action, Delay, Device, Level, LevelTarget, Question, Reply, State},
+    ops::{agents, facts::facts_of, node::no_node},
     rpc::{AdminAnswer, AdminRequest},
+    show::{Fencing, Wanted, xml::text_element},
     terms::{CrmExit, DateTime, NodeName, span},
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::Element,
 };
 

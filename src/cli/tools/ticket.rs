@@ -4,19 +4,17 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    cli::admin::ticket,
-    cli::{
-        admin::facts::facts_of,
-        failure::Failure,
-        show::xml::ticket_element,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
     clock,
+    failure::Failure,
+    ops::facts::facts_of,
+    ops::ticket,
     policy::{NvTable, facts::Ticket},
+    show::xml::ticket_element,
     terms::{CrmExit, DateTime, text},
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::{Element, write},
 };
 

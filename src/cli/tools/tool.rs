@@ -7,7 +7,11 @@
 use std::io::Write;
 
 use crate::{
-    cli::{access::Access, api_version, failure::Failure, out::Out, show},
+    access::Access,
+    api_version,
+    failure::Failure,
+    out::Out,
+    show,
     terms::CrmExit,
     xml::{Element, write},
 };

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{cli::analysis::forecast::Standing, terms::Role};
+use crate::{analysis::forecast::Standing, terms::Role};
 
 use super::decision::Difference;
 

@@ -125,7 +125,7 @@ impl Feeder {
     }
 
     /// Sends the steps that differ from the previous plan. A new connection gets all of them.
-    pub(in crate::daemon) fn plan(&mut self, plan: Arc<StopPlan>) {
+    pub(crate) fn plan(&mut self, plan: Arc<StopPlan>) {
         let before = std::mem::replace(&mut self.plan, Arc::clone(&plan));
         if self.stream.is_none() || Arc::ptr_eq(&before, &plan) {
             return;
@@ -140,7 +140,7 @@ impl Feeder {
     }
 
     /// Whether the guard runs another binary than this daemon, as it does after an upgrade.
-    pub(in crate::daemon) fn is_outdated(&self) -> bool {
+    pub(crate) fn is_outdated(&self) -> bool {
         let binary = |pid: &str| {
             let file = std::fs::metadata(format!("/proc/{pid}/exe")).ok()?;
             Some((file.dev(), file.ino()))
@@ -152,7 +152,7 @@ impl Feeder {
     }
 
     /// Makes the guard exit so that a new one can take its place.
-    pub(in crate::daemon) fn dismiss(&mut self) {
+    pub(crate) fn dismiss(&mut self) {
         let _ = self.say(&Word::Bye);
         self.stream = None;
     }
@@ -210,13 +210,13 @@ impl Feeder {
 
 /// The lease thread's own connection to the guard. It never blocks.
 #[derive(Debug)]
-pub(in crate::daemon) struct Renewals {
+pub(crate) struct Renewals {
     socket: PathBuf,
     connection: Option<socket2::Socket>,
 }
 
 impl Renewals {
-    pub(in crate::daemon) fn new(dir: &Path) -> Self {
+    pub(crate) fn new(dir: &Path) -> Self {
         Self {
             socket: socket_of(dir),
             connection: None,
@@ -224,7 +224,7 @@ impl Renewals {
     }
 
     /// Passes a renewal on. One that is lost here arrives with the next tick of the daemon's loop.
-    pub(in crate::daemon) fn send(&mut self, until: Mono, heard: Mono) {
+    pub(crate) fn send(&mut self, until: Mono, heard: Mono) {
         let Ok(mut line) = serde_json::to_vec(&Word::Renewed(until.0, heard.0)) else {
             return;
         };

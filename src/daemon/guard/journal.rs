@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use super::watch::Watch;
 use super::{Lease, Word};
 use crate::clock::Mono;
-use crate::daemon::runtime;
+use crate::runtime;
 
 /// The journal is rewritten when it has this many lines more than twice what is needed.
 const SLACK: usize = 256;
@@ -23,7 +23,7 @@ const LEASE_BYTES: usize = 160;
 
 /// The open journal and lease files.
 #[derive(Debug)]
-pub(in crate::daemon) struct Journal {
+pub(crate) struct Journal {
     dir: PathBuf,
     /// None after an error, until the next rewrite.
     journal: Option<File>,
@@ -50,12 +50,12 @@ fn line(word: &Word) -> Vec<u8> {
 
 impl Journal {
     /// Returns the path of the file that holds the expiry time of the short lease.
-    pub(in crate::daemon) fn lease_file(dir: &Path) -> PathBuf {
+    pub(crate) fn lease_file(dir: &Path) -> PathBuf {
         dir.join("lease")
     }
 
     /// Whether a guard is running or was killed. A guard that exits cleanly removes its journal.
-    pub(in crate::daemon) fn exists(dir: &Path) -> bool {
+    pub(crate) fn exists(dir: &Path) -> bool {
         Self::read(dir).is_some()
     }
 

@@ -12,10 +12,10 @@ use super::event_loop::{self, Job};
 use super::stopping::{self, Progress};
 use super::{Feeder, Slots, Wanted, is_there, socket_of};
 use crate::clock::Mono;
-use crate::daemon::{agent_env, log, runtime};
 use crate::process::{self, ControlGroup};
 use crate::rpc::{NodeConfig, Paths};
 use crate::terms::CrmExit;
+use crate::{agent_env, log, runtime};
 
 /// How long a daemon waits for a guard to appear, and how often it logs while it waits for a busy
 /// one.
@@ -25,7 +25,7 @@ const RESPAWN_MS: u64 = 500;
 
 /// Connects to this node's guard, and starts one if there is none. One that is stopping resources is
 /// waited for, so that the cluster sees what is left afterwards.
-pub(in crate::daemon) async fn start(paths: &Paths, program: &Path, feeder: &Mutex<Feeder>) {
+pub(crate) async fn start(paths: &Paths, program: &Path, feeder: &Mutex<Feeder>) {
     let connected = || feeder.lock().expect("lock is not poisoned").connect();
     if connected() {
         return;
@@ -64,7 +64,7 @@ pub(in crate::daemon) async fn start(paths: &Paths, program: &Path, feeder: &Mut
 }
 
 /// Starts a guard. A second one waits until the first has exited.
-pub(in crate::daemon) fn spawn(data: &Path, program: &Path) {
+pub(crate) fn spawn(data: &Path, program: &Path) {
     let args = ["guard".as_ref(), "--dir".as_ref(), data.as_os_str()];
     if let Err(e) = process::detach(program, &args) {
         tracing::error!(

@@ -215,8 +215,8 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
-    use crate::daemon::agent_env;
-    use crate::daemon::guard::StopCall;
+    use crate::agent_env;
+    use crate::guard::StopCall;
     use crate::rpc::Paths;
     use crate::terms::{AgentName, NodeName};
 

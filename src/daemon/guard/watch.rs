@@ -19,14 +19,14 @@ const IDLE_MS: u64 = 60_000;
 
 /// The guard's view of its node.
 #[derive(Debug, Default)]
-pub(in crate::daemon) struct Watch {
-    pub(in crate::daemon) pid: Option<i32>,
+pub(crate) struct Watch {
+    pub(crate) pid: Option<i32>,
     lease_until: Mono,
     stop_by: Mono,
     fed_at: Mono,
     keep: bool,
     /// When a majority last heard from this node.
-    pub(in crate::daemon) heard: Mono,
+    pub(crate) heard: Mono,
     may_run: BTreeMap<RscId, StopCall>,
     promoted: BTreeSet<RscId>,
     plan: StopPlan,
@@ -38,21 +38,21 @@ pub(in crate::daemon) struct Watch {
 
 /// One resource that the guard stops or demotes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::daemon) struct Task {
-    pub(in crate::daemon) call: StopCall,
+pub(crate) struct Task {
+    pub(crate) call: StopCall,
     /// The timeout of its demotion, if it may be promoted.
-    pub(in crate::daemon) demote_ms: Option<u64>,
+    pub(crate) demote_ms: Option<u64>,
     /// False if the resource is only demoted and keeps running.
-    pub(in crate::daemon) stops: bool,
+    pub(crate) stops: bool,
     /// Tasks that must finish before this one begins.
-    pub(in crate::daemon) after: BTreeSet<RscId>,
+    pub(crate) after: BTreeSet<RscId>,
     /// When it is killed; none below cluster level 3.
-    pub(in crate::daemon) kill_at: Option<Mono>,
+    pub(crate) kill_at: Option<Mono>,
 }
 
 /// The guard's next action.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::daemon) enum Verdict {
+pub(crate) enum Verdict {
     /// Check again at this time.
     Wait(Mono),
     /// The daemon is not stopping the resources in time: stop them all.
@@ -64,7 +64,7 @@ pub(in crate::daemon) enum Verdict {
 }
 
 impl Watch {
-    pub(in crate::daemon) fn new(now: Mono) -> Self {
+    pub(crate) fn new(now: Mono) -> Self {
         Self {
             fed_at: now,
             ..Self::default()
@@ -72,7 +72,7 @@ impl Watch {
     }
 
     /// Processes a message from the daemon. Returns true if the daemon has signed off cleanly.
-    pub(in crate::daemon) fn hear(&mut self, now: Mono, word: Word) -> bool {
+    pub(crate) fn hear(&mut self, now: Mono, word: Word) -> bool {
         if !matches!(word, Word::Renewed(..)) {
             self.fed_at = now;
         }
@@ -119,7 +119,7 @@ impl Watch {
         self.stop_by = self.stop_by.max(Mono(lease.stop_by + longer));
     }
 
-    pub(in crate::daemon) fn look(&self, now: Mono) -> Verdict {
+    pub(crate) fn look(&self, now: Mono) -> Verdict {
         let removal = self
             .addresses_due()
             .filter(|_| self.removed_after < self.heard);
@@ -160,7 +160,7 @@ impl Watch {
 
     /// Whether the watchdog may get keepalives: the lease is valid, or no running resource depends
     /// on it.
-    pub(in crate::daemon) fn may_feed(&self, now: Mono) -> bool {
+    pub(crate) fn may_feed(&self, now: Mono) -> bool {
         let is_idle =
             || self.bound().next().is_none() && !self.plan.values().any(|step| step.is_incoming);
         now < self.lease_until || self.keep || is_idle()
@@ -196,7 +196,7 @@ impl Watch {
     }
 
     /// Returns the earliest time at which an address is removed by force.
-    pub(in crate::daemon) fn addresses_due(&self) -> Option<Mono> {
+    pub(crate) fn addresses_due(&self) -> Option<Mono> {
         // Most plans have no such address, and this runs for every message.
         self.plan
             .values()
@@ -208,7 +208,7 @@ impl Watch {
 
     /// The tasks for [`Verdict::RemoveAddresses`]. The addresses stay guarded: a start may be in
     /// progress.
-    pub(in crate::daemon) fn take_addresses(&mut self) -> Vec<Task> {
+    pub(crate) fn take_addresses(&mut self) -> Vec<Task> {
         self.removed_after = self.heard;
         let short = self
             .bound()
@@ -224,7 +224,7 @@ impl Watch {
     }
 
     /// The tasks for [`Verdict::Act`].
-    pub(in crate::daemon) fn tasks(&self, now: Mono) -> Vec<Task> {
+    pub(crate) fn tasks(&self, now: Mono) -> Vec<Task> {
         let task = |(call, step): (&StopCall, Option<&StopStep>)| Task {
             call: StopCall {
                 timeout_ms: step.map_or(call.timeout_ms, |it| it.stop_ms),
@@ -263,7 +263,7 @@ impl Watch {
     }
 
     /// The lease as the guard knows it.
-    pub(in crate::daemon) fn current_lease(&self) -> Lease {
+    pub(crate) fn current_lease(&self) -> Lease {
         Lease {
             until: self.lease_until.0,
             stop_by: self.stop_by.0,
@@ -273,7 +273,7 @@ impl Watch {
     }
 
     /// The messages that restore what is guarded and how.
-    pub(in crate::daemon) fn as_words(&self) -> Vec<Word> {
+    pub(crate) fn as_words(&self) -> Vec<Word> {
         let steps = self
             .plan
             .iter()
@@ -287,7 +287,7 @@ impl Watch {
     }
 
     /// Returns the stop calls of all resources that may be running.
-    pub(in crate::daemon) fn stops(&self) -> Vec<StopCall> {
+    pub(crate) fn stops(&self) -> Vec<StopCall> {
         self.may_run.values().cloned().collect()
     }
 }

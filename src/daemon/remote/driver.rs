@@ -12,38 +12,38 @@ use super::machine::Machine;
 use super::types::{Asked, Attempt, Effect, Event, Target, Task, Told};
 use super::write::{Writer, leaving};
 use crate::attributes;
+use crate::certificates::Certificates;
 use crate::cib;
 use crate::clock::{Mono, wall_s};
-use crate::daemon::certificates::Certificates;
-use crate::daemon::containers::{Containers, mounts_authkey};
-use crate::daemon::deliver::Teller;
-use crate::daemon::shared::Ask;
+use crate::containers::{Containers, mounts_authkey};
+use crate::deliver::Teller;
 use crate::executor::{self, Command, Order, Report, RunId};
 use crate::raft::Raft;
 use crate::rpc::{self, FromRemote, Keyring, Line, Shown, Stamp, ToRemote};
+use crate::shared::Ask;
 use crate::terms::{NodeName, RscId, Term, Verb};
 
 /// The handles that remote connections need from their member.
-pub(in crate::daemon) struct Settings {
+pub(crate) struct Settings {
     /// This member's name.
-    pub(in crate::daemon) name: NodeName,
-    pub(in crate::daemon) raft: Raft,
-    pub(in crate::daemon) keys: Keyring,
-    pub(in crate::daemon) certificates: Arc<Certificates>,
-    pub(in crate::daemon) containers: Arc<Containers>,
-    pub(in crate::daemon) teller: Teller,
-    pub(in crate::daemon) newest: Arc<AtomicU64>,
-    pub(in crate::daemon) executor: executor::driver::Handle,
-    pub(in crate::daemon) attributes: attributes::driver::Handle,
+    pub(crate) name: NodeName,
+    pub(crate) raft: Raft,
+    pub(crate) keys: Keyring,
+    pub(crate) certificates: Arc<Certificates>,
+    pub(crate) containers: Arc<Containers>,
+    pub(crate) teller: Teller,
+    pub(crate) newest: Arc<AtomicU64>,
+    pub(crate) executor: executor::driver::Handle,
+    pub(crate) attributes: attributes::driver::Handle,
     /// Channel to the daemon's main loop.
-    pub(in crate::daemon) asks: mpsc::UnboundedSender<Ask>,
+    pub(crate) asks: mpsc::UnboundedSender<Ask>,
     /// Channel to the handler of forwarded client requests.
-    pub(in crate::daemon) asked: mpsc::UnboundedSender<Asked>,
+    pub(crate) asked: mpsc::UnboundedSender<Asked>,
 }
 
 /// Handle to this member's remote connections.
 #[derive(Clone, Debug)]
-pub(in crate::daemon) struct Links {
+pub(crate) struct Links {
     inputs: mpsc::UnboundedSender<Input>,
 }
 
@@ -63,7 +63,7 @@ enum Input {
 impl Links {
     /// Starts the loop. Its queue is limited in practice by what the connections and state machines
     /// have in flight.
-    pub(in crate::daemon) fn start(settings: Settings) -> Self {
+    pub(crate) fn start(settings: Settings) -> Self {
         let (inputs, inbox) = mpsc::unbounded_channel();
         let shell = Shell {
             settings,
@@ -81,30 +81,30 @@ impl Links {
     }
 
     /// Runs an operation on a connection resource. Its result goes to the executor.
-    pub(in crate::daemon) fn task(&self, run: RunId, order: Box<Order>) {
+    pub(crate) fn task(&self, run: RunId, order: Box<Order>) {
         self.tell(Input::Task(run, order));
     }
 
     /// Sends a command to a remote node. Returns false if this member has no connection to it.
-    pub(in crate::daemon) async fn command(&self, node: &NodeName, command: Command) -> bool {
+    pub(crate) async fn command(&self, node: &NodeName, command: Command) -> bool {
         let (answer, answered) = oneshot::channel();
         self.tell(Input::Command(node.clone(), Box::new(command), answer));
         answered.await.unwrap_or(false)
     }
 
     /// Writes a remote node's reports to the CIB on its behalf.
-    pub(in crate::daemon) fn write(&self, told: Told) {
+    pub(crate) fn write(&self, told: Told) {
         self.tell(Input::Write(told));
     }
 
     /// Forwards a newer Raft term to the remote nodes.
-    pub(in crate::daemon) fn term_seen(&self, term: Term) {
+    pub(crate) fn term_seen(&self, term: Term) {
         self.tell(Input::TermSeen(term));
     }
 
     /// Drops all connections because this member is isolated. Resources on remote nodes keep
     /// running: the majority reconnects from another node, and this member would only interfere.
-    pub(in crate::daemon) fn alone(&self) {
+    pub(crate) fn alone(&self) {
         self.tell(Input::Alone);
     }
 }

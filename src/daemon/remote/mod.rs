@@ -29,3 +29,7 @@ pub use node::{Join, Options, called_as, join, run};
 pub(super) use proxy::serve as serve_tools;
 pub(super) use types::Told;
 pub(super) use write::{hosted, place};
+
+#[cfg(test)]
+#[path = "../../cluster/node/reports/samples.rs"]
+mod samples;

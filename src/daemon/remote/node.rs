@@ -20,16 +20,16 @@ use tokio::sync::{mpsc, oneshot};
 use super::pid1;
 use super::session::{Door, Effect, Event, LineId};
 use crate::cib::Cib;
-use crate::daemon::outcome::{failure, finish};
-use crate::daemon::stop::Stopper;
-use crate::daemon::{command, reload, start, systemd_unit};
 use crate::executor;
+use crate::outcome::{failure, finish};
 use crate::policy::AUTHKEY;
 use crate::rpc::{
     self, AdminAnswer, AdminRequest, AdminService, Caller, ChangeNotice, ClusterStatus, Denied,
     FromRemote, Grant, Line, Listening, Paths, RemoteConfig, RemoteKeys, Stamp, ToRemote,
 };
+use crate::stop::Stopper;
 use crate::terms::{CrmExit, NodeName};
+use crate::{command, reload, start, systemd_unit};
 
 /// `systole remote`.
 #[derive(Debug, Clone, Default, Args)]
@@ -249,7 +249,7 @@ impl Kept {
 
     fn write(&self, stamp: Stamp) -> Result<(), String> {
         let text = serde_json::to_string(&stamp).map_err(|e| e.to_string())?;
-        crate::cli::access::store(Path::new(&self.0), &text).map_err(|e| e.to_string())
+        systole_admin::access::store(Path::new(&self.0), &text).map_err(|e| e.to_string())
     }
 }
 

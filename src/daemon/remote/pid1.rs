@@ -17,7 +17,7 @@ use rustix::process::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::daemon::log::LOG_FILE;
+use crate::log::LOG_FILE;
 
 /// Environment variable that marks the remote node as the child of a container's PID 1.
 const CONTAINED: &str = "SYSTOLE_CONTAINED";
@@ -46,7 +46,7 @@ pub(super) fn look_after() -> Option<u8> {
     match ended {
         Ok(code) => Some(code),
         Err(e) => {
-            crate::daemon::log::init();
+            crate::log::init();
             tracing::warn!(
                 "failed to run as the container's init; orphaned processes will not be reaped: {e}"
             );

@@ -11,15 +11,15 @@ use tokio::sync::mpsc;
 use super::types::Asked;
 use crate::attributes::Request;
 use crate::cib::{Command, Op};
-use crate::daemon::route::Router;
-use crate::daemon::service::Service;
 use crate::executor;
 use crate::node::reports;
+use crate::route::Router;
 use crate::rpc::{AdminAnswer, AdminCall, AdminRequest, AdminService, Caller, GUESTS, ToRemote};
+use crate::service::Service;
 use crate::terms::{CrmExit, NodeName};
 
 /// Serves forwarded requests, each in its own task.
-pub(in crate::daemon) async fn serve(
+pub(crate) async fn serve(
     service: Arc<Service>,
     admin_group: String,
     mut asked: mpsc::UnboundedReceiver<Asked>,
@@ -145,7 +145,7 @@ fn written_by(node: &NodeName, command: &mut Command) {
 impl Router {
     /// Processes a remote node's reports and has the connection that delivered them write them to
     /// the CIB.
-    pub(in crate::daemon) fn on_remote(&mut self, told: super::Told) {
+    pub(crate) fn on_remote(&mut self, told: super::Told) {
         if self.node.is_alone() {
             // The connection is being closed. The reports are resent on the next one.
             return;

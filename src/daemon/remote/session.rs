@@ -221,6 +221,7 @@ impl Door {
 
 #[cfg(test)]
 mod tests {
+    use super::super::samples;
     use super::*;
     use crate::terms::{NodeName, Term};
 
@@ -267,7 +268,7 @@ mod tests {
         let mut door = Door::new(7, None);
         let effects = step(&mut door, hello(1, 1));
         assert_eq!(effects[0], Effect::Keep(stamp(1)), "before it is obeyed");
-        let begun = crate::node::reports::pending_for_tests(42);
+        let begun = samples::pending(42);
         step(&mut door, Event::Reported(vec![begun]));
         let effects = step(&mut door, hello(2, 2));
         let replaced = FromRemote::Replaced { by: stamp(2) };
@@ -286,7 +287,7 @@ mod tests {
     fn acknowledged_reports_are_not_resent() {
         let mut door = Door::new(7, None);
         for (id, rc) in [("a_start_0", 0), ("b_start_0", 0), ("c_start_0", 0)] {
-            let report = crate::node::reports::result_for_tests(id, rc);
+            let report = samples::result(id, rc);
             step(&mut door, Event::Reported(vec![report]));
         }
         let told = |effects: Vec<Effect>| -> Vec<(u64, usize)> {

@@ -121,20 +121,20 @@ pub(super) type Now = Mono;
 /// A batch of reports from a remote node, to be processed by the router and then written to the
 /// CIB.
 #[derive(Debug)]
-pub(in crate::daemon) struct Told {
+pub(crate) struct Told {
     /// The remote node.
-    pub(in crate::daemon) node: NodeName,
+    pub(crate) node: NodeName,
     /// The connection on which the reports arrived.
     pub(super) attempt: Attempt,
     /// The highest batch number that these reports cover.
     pub(super) number: u64,
     /// The reports.
-    pub(in crate::daemon) reports: Vec<Report>,
+    pub(crate) reports: Vec<Report>,
 }
 
 /// A client request forwarded from a remote node.
 #[derive(Debug)]
-pub(in crate::daemon) struct Asked {
+pub(crate) struct Asked {
     /// The remote node.
     pub(super) node: NodeName,
     /// The request number assigned by the remote node.

@@ -14,11 +14,11 @@ use super::types::Attempt;
 use crate::cib::status::node_state::{CONNECTION, CONNECTION_HOST, NodeState, PROBE_ALL, Place};
 use crate::cib::{self, Cib, Command, Op, Target};
 use crate::clock::wall_s;
-use crate::daemon::deliver::Teller;
-use crate::daemon::result_writer::{self, Written};
+use crate::deliver::Teller;
 use crate::executor::{self, Event, Report};
 use crate::node::reports::Batch;
 use crate::raft::{ClientWrite, Raft};
+use crate::result_writer::{self, Written};
 use crate::rpc::{Stamp, ToRemote};
 use crate::terms::{ExecStatus, NodeName, OpKey, Term, TransitionKey};
 use crate::xml::{Element, xpath::literal};
@@ -135,7 +135,7 @@ pub(super) fn tickets(batch: &Batch, written: bool) -> impl Iterator<Item = (i64
 }
 
 /// Returns a remote node's place in the status section. Its name is its ID. // rules/cluster §8.3
-pub(in crate::daemon) fn place(node: &NodeName) -> Place {
+pub(crate) fn place(node: &NodeName) -> Place {
     Place {
         id: node.to_string(),
         name: node.clone(),
@@ -169,7 +169,7 @@ fn host_of(cib: &Cib, node: &NodeName) -> Option<NodeName> {
 }
 
 /// Returns the remote nodes that have a node state, each with the member that holds its connection.
-pub(in crate::daemon) fn hosted(cib: &Cib) -> Vec<(NodeName, Option<NodeName>)> {
+pub(crate) fn hosted(cib: &Cib) -> Vec<(NodeName, Option<NodeName>)> {
     NodeState::all(cib)
         .into_iter()
         .filter(|state| state.remote)
@@ -279,9 +279,9 @@ fn is_known(cib: &Cib, node: &NodeName, report: &Report) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::super::samples;
     use super::*;
     use crate::cib::apply;
-    use crate::node::reports::result_for_tests;
 
     fn stamp(transition: i64) -> Stamp {
         Stamp {
@@ -317,12 +317,12 @@ mod tests {
         let first = enter(&Cib::empty(), 1, 7);
         assert_eq!(stamp_in(&first, &node()), Some(stamp(1)));
         assert_eq!(host_of(&first, &node()), Some(NodeName::from("h")));
-        let (first, taken) = result(&first, 1, result_for_tests("a_start_0", 0));
+        let (first, taken) = result(&first, 1, samples::result("a_start_0", 0));
         assert!(taken);
         let second = enter(&first, 2, 7);
         let history = |cib: &Cib| state_of(cib, &node()).and_then(|s| s.child("lrm").cloned());
         assert!(history(&second).is_some(), "the same life: it still counts");
-        let (same, taken) = result(&second, 1, result_for_tests("a_stop_0", 0));
+        let (same, taken) = result(&second, 1, samples::result("a_stop_0", 0));
         assert!(!taken);
         assert_eq!(same.root(), second.root());
         let older = entering(&second, &node(), &NodeName::from("h"), stamp(1), 7);
@@ -334,7 +334,7 @@ mod tests {
         let up = enter(&Cib::empty(), 1, 7);
         let fenced = place(&node()).element().with(CONNECTION, "");
         let fenced = apply(&up, &Command::modify("status", fenced)).cib;
-        let (same, taken) = result(&fenced, 1, result_for_tests("a_start_0", 0));
+        let (same, taken) = result(&fenced, 1, samples::result("a_start_0", 0));
         assert!(!taken);
         assert_eq!(same.root(), fenced.root());
         let back = enter(&fenced, 2, 8);
@@ -344,7 +344,7 @@ mod tests {
     #[test]
     fn new_incarnation_clears_the_history() {
         let first = enter(&Cib::empty(), 1, 7);
-        let (first, _) = result(&first, 1, result_for_tests("a_start_0", 0));
+        let (first, _) = result(&first, 1, samples::result("a_start_0", 0));
         let second = enter(&first, 2, 8);
         let state = state_of(&second, &node()).expect("there");
         assert!(state.child("lrm").is_none());
@@ -357,7 +357,7 @@ mod tests {
     #[test]
     fn resent_failure_is_recognized() {
         let first = enter(&Cib::empty(), 1, 7);
-        let failed = || result_for_tests("a_monitor_10000", 7);
+        let failed = || samples::result("a_monitor_10000", 7);
         assert!(!is_known(&first, &node(), &failed()));
         let (first, _) = result(&first, 1, failed());
         assert!(is_known(&first, &node(), &failed()));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::*;
-use crate::raft::{ClusterChange, Credential, Member, MemberRole, apply_for_tests};
+use crate::raft::{ClusterChange, Credential, Member, MemberRole};
 
 const DAY_S: i64 = 86_400;
 
@@ -96,7 +96,7 @@ impl World {
     fn write(&mut self, change: KeyChange) {
         let mut state = self.states.last().expect("the beginning").clone();
         // The entry is in the log even if it is rejected.
-        let _ = apply_for_tests(&mut state, &ClusterChange::Keys(change.clone()));
+        let _ = state.apply_cluster_change(&ClusterChange::Keys(change.clone()));
         self.log.push(change);
         self.states.push(state);
     }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::Router;
 use crate::clock::Mono;
-use crate::daemon::deliver;
-use crate::daemon::shared::Ask;
+use crate::deliver;
 use crate::fencer;
 use crate::node::{Effect, Lease};
 use crate::rpc::PeerRequest;
+use crate::shared::Ask;
 use crate::terms::{NodeName, Term};
 
 /// Delay between a new leader's attempts to catch up on earlier writes.

@@ -14,7 +14,7 @@ use crate::cib::config::members::{self, LeftOut};
 use crate::cib::schema::{self, Measure};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib, Command, Op, Target};
-use crate::daemon::outcome::Failure;
+use crate::outcome::Failure;
 use crate::rpc::AdminRequest;
 use crate::terms::{CrmExit, NodeId, NodeName};
 use crate::xml::{self, Element};

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 
 use super::{Service, scheduler_inputs, web_auth};
 use crate::clock::Mono;
-use crate::daemon::outcome::Failure;
-use crate::daemon::{diagnostics, secrets};
+use crate::outcome::Failure;
 use crate::rpc::{
     AdminAnswer, AdminCall, AdminRequest, Caller, CheckupRequest, Grant, GuestAsk, InputsAsk,
     InputsRequest, NoteAsk, PartAsk, PartRequest, PeerAnswer, PeerCall, Question, SecretAsk,
 };
 use crate::terms::{CrmExit, NodeId};
 use crate::{attributes, fencer};
+use crate::{diagnostics, secrets};
 
 impl Service {
     /// Handles a call from a peer.

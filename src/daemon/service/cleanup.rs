@@ -7,11 +7,11 @@ use super::Service;
 use crate::cib::status::{cleanup::to_forget, node_state::Place, record};
 use crate::cib::{self, Cib, Command};
 use crate::clock::wall_s;
-use crate::daemon::outcome::{Failure, accepted, unwritten};
-use crate::daemon::{deliver, remote, result_writer};
 use crate::executor;
+use crate::outcome::{Failure, accepted, unwritten};
 use crate::rpc::AdminAnswer;
 use crate::terms::{CrmExit, NodeId, NodeName, RscId, Term, TransitionKey};
+use crate::{deliver, remote, result_writer};
 
 impl Service {
     /// Clears failures or, with `refresh`, the whole history, so that the resource is probed again.

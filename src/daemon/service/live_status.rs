@@ -7,7 +7,7 @@
 //! // rules/cluster §8.6
 
 use crate::cib::{Cib, Command, Op, Target};
-use crate::daemon::outcome::Failure;
+use crate::outcome::Failure;
 use crate::terms::CrmExit;
 use crate::xml::{self, Element, XPath};
 

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Service;
-use crate::daemon::addresses::{listed, own};
-use crate::daemon::outcome::{Failure, accepted, unwritten};
+use crate::addresses::{listed, own};
+use crate::outcome::{Failure, accepted, unwritten};
 use crate::raft::{ClusterChange, Member, usable};
 use crate::rpc::{PORT, PartAnswer, PartRequest, parse_address};
 use crate::terms::{CrmExit, NodeId};

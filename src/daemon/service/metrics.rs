@@ -11,7 +11,7 @@ use crate::rpc::Measured;
 use crate::terms::NodeId;
 
 /// When this node last heard from each peer.
-pub(in crate::daemon) type Heard = BTreeMap<NodeId, Mono>;
+pub(crate) type Heard = BTreeMap<NodeId, Mono>;
 
 impl Service {
     /// Collects all of the daemon's metrics.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::Service;
 use crate::cib::status::node_state::NodeState;
-use crate::daemon::outcome::{Failure, unwritten};
 use crate::node::devices;
+use crate::outcome::{Failure, unwritten};
 use crate::raft::State;
 use crate::terms::{CrmExit, NodeId};
 

@@ -9,10 +9,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::Service;
-use crate::cli::scheduler_inputs;
-use crate::daemon::outcome::Failure;
+use crate::outcome::Failure;
 use crate::rpc::{INPUTS, InputsAsk, InputsRequest, InputsTold, KeptInput, NodeInputs, Unread};
 use crate::terms::NodeId;
+use systole_admin::scheduler_inputs;
 
 /// Timeout for a node that may be down.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -87,7 +87,7 @@ impl Service {
             "executor": { "running": running },
             "leaving": self.stopper.waits_for(),
             "disk_busy_ms": self.raft.disk_busy_ms(),
-            "disk_free_mib": crate::daemon::diagnostics::free_mib(self.executor.place()),
+            "disk_free_mib": crate::diagnostics::free_mib(self.executor.place()),
             "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),
             "two_node": self.two_node(),
             "level": self.level(),

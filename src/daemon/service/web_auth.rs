@@ -15,14 +15,14 @@ use tokio::task::JoinHandle;
 use super::Service;
 use crate::cib::Cib;
 use crate::clock::{Mono, wall_ms, wall_s};
-use crate::daemon::outcome::{Failure, failure};
-use crate::daemon::secrets;
 use crate::files;
+use crate::outcome::{Failure, failure};
 use crate::rpc::{
     Book, Caller, Entry, Error, Grant, Guest, GuestAsk, GuestTold, Hidden, NoteAsk, Notes, Paths,
     PeerAnswer, PeerCall, PeerRequest, Register, Scope, Sealer, SecretAsk, Site, SiteAuthority,
     Taken, Ticket, WebSettings, own_site,
 };
+use crate::secrets;
 use crate::terms::{CrmExit, NodeId};
 
 /// How long a login waits for an unreachable member.
@@ -35,7 +35,7 @@ const LONGEST_S: i64 = 3_660 * 86_400;
 const SITE: &str = "web.pem";
 
 /// A member's web authentication state.
-pub(in crate::daemon) struct Guests {
+pub(crate) struct Guests {
     paths: Paths,
     secrets: PathBuf,
     pub(super) book: Book,
@@ -46,7 +46,7 @@ pub(in crate::daemon) struct Guests {
 
 impl Guests {
     /// Creates the state for the node with these directories.
-    pub(in crate::daemon) fn new(paths: Paths, secrets: PathBuf) -> Self {
+    pub(crate) fn new(paths: Paths, secrets: PathBuf) -> Self {
         Self {
             book: Book::new(&secrets),
             paths,

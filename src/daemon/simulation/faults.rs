@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::raft::Entry;
 use super::scenario::Takeover;
 use super::world::{Ends, Happens, Word, World};
-use crate::daemon::guard::Watch;
+use crate::guard::Watch;
 use crate::node;
 use crate::terms::NodeId;
 

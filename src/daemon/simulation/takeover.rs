@@ -8,7 +8,7 @@ use super::world::{Happens, World};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{Cib, Command};
 use crate::coordinator;
-use crate::daemon::guard;
+use crate::guard;
 use crate::node::Event;
 use crate::node::stop_plan::StopPlan;
 use crate::node::stop_rules::{LocalResources, StopRules};

@@ -11,9 +11,9 @@ use super::raft;
 use super::scenario::Scenario;
 use super::two_node::Greeting;
 use crate::cib::Cib;
-use crate::daemon::guard::Verdict;
 use crate::executor;
 use crate::fencer;
+use crate::guard::Verdict;
 use crate::presence;
 use crate::presence::LONGEST_LEASE_MS;
 use crate::raft::two_node::Proof;
@@ -223,7 +223,7 @@ impl World {
         for n in 0..world.nodes.len() {
             world.nodes[n].offset = 100_000 + world.below(10_000_000);
             world.nodes[n].ppm = world.below(1_000) as i64 - 500;
-            world.nodes[n].watch = crate::daemon::guard::Watch::new(world.nodes[n].mono(0));
+            world.nodes[n].watch = crate::guard::Watch::new(world.nodes[n].mono(0));
             let at = world.below(200);
             world.at(at, Happens::Daemon(n));
         }
@@ -474,8 +474,7 @@ impl World {
                 if !self.nodes[n].powered {
                     self.trace(format_args!("{} has power", n + 1));
                     self.nodes[n].powered = true;
-                    self.nodes[n].watch =
-                        crate::daemon::guard::Watch::new(self.nodes[n].mono(self.now));
+                    self.nodes[n].watch = crate::guard::Watch::new(self.nodes[n].mono(self.now));
                     self.start_daemon(n, true);
                 }
             }
@@ -553,7 +552,7 @@ impl World {
             self.truth_stopped(n, rsc);
         }
         self.nodes[n].guard_busy = false;
-        self.nodes[n].watch = crate::daemon::guard::Watch::new(self.nodes[n].mono(self.now));
+        self.nodes[n].watch = crate::guard::Watch::new(self.nodes[n].mono(self.now));
         let at = self.now + 300;
         self.at(at, Happens::Daemon(n));
     }

@@ -8,7 +8,7 @@ use super::raft::{self, Write};
 use super::world::{Happens, Net, Word, World};
 use crate::cib::{self, Cib, Command};
 use crate::coordinator;
-use crate::daemon::deliver;
+use crate::deliver;
 use crate::executor;
 use crate::node::Event;
 use crate::node::reports::Batch;

@@ -15,7 +15,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use crate::clock::Mono;
-use crate::daemon::outcome::{failure, finish};
+use crate::outcome::{failure, finish};
 use crate::rpc::{self, AdminAnswer, AdminRequest, Paths};
 use crate::terms::{CrmExit, span};
 

@@ -6,8 +6,8 @@ use serde_json::Value;
 use super::problem::Problem;
 use super::request::{Answer, Ask, shaped};
 use super::status::{Move, whole};
-use crate::cli::access::Access as _;
-use crate::cli::cmd::{doctor, drill};
+use systole_admin::access::Access as _;
+use systole_cli::cmd::{doctor, drill};
 
 /// The failure to simulate. If empty, the loss of each node is simulated separately.
 #[derive(Debug, Default, Deserialize)]

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::problem::Problem;
 use super::request::{Answer, Ask};
-use crate::cli::access::Access as _;
-use crate::cli::complete::{Candidate, Offer, in_text};
+use systole_admin::access::Access as _;
+use systole_cli::complete::{Candidate, Offer, in_text};
 
 /// A configuration text and a cursor position in it.
 #[derive(Debug, Deserialize)]

@@ -3,10 +3,10 @@
 
 use super::problem::Problem;
 use super::request::{Answer, Ask};
-use crate::cli::access::Access as _;
-use crate::cli::show::changes::text_of;
 use crate::language::Secrets;
 use crate::xml::write;
+use systole_admin::access::Access as _;
+use systole_admin::show::changes::text_of;
 
 /// Returns the configuration in crm shell syntax, or as XML with `?as=xml`.
 pub(super) fn get(ask: &mut Ask) -> Result<Answer, Problem> {

@@ -23,10 +23,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, Interval, interval};
 
 use super::status_cache::{Board, State, difference, everything, fenced};
-use crate::cli::show::json_fields::moment;
+use crate::change_feed::Happened;
 use crate::rpc::Caller;
-use crate::web::change_feed::Happened;
-use crate::web::subscribers::Pages;
+use crate::subscribers::Pages;
+use systole_admin::show::json_fields::moment;
 
 /// Heartbeat interval. An open page marks itself stale after a few seconds without events.
 pub(super) const BEAT: Duration = Duration::from_secs(1);

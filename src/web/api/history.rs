@@ -7,13 +7,13 @@ use serde_json::Value;
 use super::formats::{Time, exact};
 use super::problem::Problem;
 use super::request::{Answer, Ask, shaped};
-use crate::cli::admin::config_history::{configuration, entries, entry};
-use crate::cli::admin::transition_archive;
-use crate::cli::cmd::{cib, events, explain, history, history_inspect};
-use crate::cli::failure::Failure;
-use crate::cli::scheduler_inputs::{Name, Saved};
-use crate::cli::show::changes::lines_changed;
 use crate::rpc::AdminRequest;
+use systole_admin::failure::Failure;
+use systole_admin::ops::config_history::{configuration, entries, entry};
+use systole_admin::ops::transition_archive;
+use systole_admin::scheduler_inputs::{Name, Saved};
+use systole_admin::show::changes::lines_changed;
+use systole_cli::cmd::{cib, events, explain, history, history_inspect};
 
 /// Default number of entries returned.
 const LAST: u64 = 100;

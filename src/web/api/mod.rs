@@ -40,8 +40,6 @@ use tokio::sync::{Mutex, Semaphore, oneshot};
 use super::auth::Visit;
 use super::metrics::Metrics;
 use super::subscribers::Pages;
-use crate::cli::change::version_of;
-use crate::cli::failure::Failure;
 use crate::rpc::Paths;
 use crate::terms::CrmExit;
 use crate::xml::Limits;
@@ -50,6 +48,8 @@ use problem::Problem;
 use request::{Answer, Ask, Looking};
 use routes::{Method, ROUTES, Route, Work};
 use status_cache::Board;
+use systole_admin::change::version_of;
+use systole_admin::failure::Failure;
 
 /// Request timeout. A change that takes longer continues in the background.
 const PATIENCE: Duration = Duration::from_secs(30);

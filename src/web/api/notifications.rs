@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::interval;
 
 use super::events::BEAT;
-use crate::web::subscribers::Pages;
+use crate::subscribers::Pages;
 
 /// Streams notifications until the process exits. A new client receives one immediately.
 pub(super) fn stream(pages: Arc<Pages>, mut news: watch::Receiver<u64>) -> Response {

@@ -11,14 +11,14 @@ use super::formats::Trial;
 use super::problem::Problem;
 use super::request::{Answer, Ask, read};
 use super::status::whole;
-use crate::cli::access::Access;
-use crate::cli::admin::config_history::entry;
-use crate::cli::args::seconds;
-use crate::cli::change::{
+use systole_admin::access::Access;
+use systole_admin::change::{
     Change, Committed, How, Interrupted, Language, Lasting, Mark, NodeDeed, Plan, RscDeed, Terms,
     commit, end_trial, plan,
 };
-use crate::cli::failure::Failure;
+use systole_admin::failure::Failure;
+use systole_admin::ops::config_history::entry;
+use systole_cli::args::seconds;
 
 /// The desired configuration.
 #[derive(Debug, Deserialize)]

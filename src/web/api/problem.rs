@@ -4,9 +4,9 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
-use crate::cli::change::{Plan, Refusal};
-use crate::cli::failure::Failure;
 use crate::terms::CrmExit;
+use systole_admin::change::{Plan, Refusal};
+use systole_admin::failure::Failure;
 
 /// Value of the `Retry-After` header, in seconds.
 const AGAIN_S: u16 = 2;

@@ -12,13 +12,13 @@ use serde_json::Value;
 use super::formats::Time;
 use super::problem::Problem;
 use crate::cib::{Cib, Command};
-use crate::cli::access::Access;
-use crate::cli::change::version_of;
-use crate::cli::failure::Failure;
 use crate::clock;
+use crate::daemon::Seen;
 use crate::rpc::{AdminAnswer, AdminRequest, ClusterStatus};
-use crate::web::daemon::Seen;
 use crate::xml::Element;
+use systole_admin::access::Access;
+use systole_admin::change::version_of;
+use systole_admin::failure::Failure;
 
 /// An API request with its context.
 pub(super) struct Ask {

@@ -8,10 +8,10 @@ use super::formats::{More, Proof, Time, Trial, exact};
 use super::load_balancer::{Speaker, VirtualServer};
 use super::problem::Problem;
 use super::request::{Answer, Ask, Looking, shaped};
-use crate::cli::access::Access as _;
-use crate::cli::admin::cluster::cluster_status;
-use crate::cli::admin::{node::no_node, resource::no_resource};
-use crate::cli::cmd::{explain, status};
+use systole_admin::access::Access as _;
+use systole_admin::ops::cluster::cluster_status;
+use systole_admin::ops::{node::no_node, resource::no_resource};
+use systole_cli::cmd::{explain, status};
 
 /// `crm status --json`.
 #[derive(Debug, Serialize, Deserialize)]

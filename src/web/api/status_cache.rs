@@ -12,12 +12,12 @@ use tokio::sync::Mutex;
 use super::request::Looking;
 use super::status;
 use crate::cib::Cib;
-use crate::cli::access;
-use crate::cli::admin::config_history::entries;
-use crate::cli::cmd::cib::as_json;
+use crate::metrics::Metrics;
 use crate::rpc::{AdminRequest, Caller, authorise};
-use crate::web::metrics::Metrics;
-use crate::web::subscribers::Pages;
+use crate::subscribers::Pages;
+use systole_admin::access;
+use systole_admin::ops::config_history::entries;
+use systole_cli::cmd::cib::as_json;
 
 /// Debounce delay, since changes come in bursts.
 const GATHERS: Duration = Duration::from_millis(30);

@@ -7,10 +7,10 @@ use super::problem::Told;
 use super::request::View;
 use super::routes::{Method, ROUTES, Route, Work};
 use super::{checks, completions, history, index, plans, status};
-use crate::cli::change::Plan;
+use systole_admin::change::Plan;
 
 /// Path of the checked-in OpenAPI document.
-const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/web/api/openapi.json");
+const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/api/openapi.json");
 
 fn add<T: ToSchema>(all: &mut Map<String, Value>) {
     let mut found = vec![(T::name().into_owned(), <T as PartialSchema>::schema())];

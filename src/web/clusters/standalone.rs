@@ -11,11 +11,11 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 
 use super::Clusters;
+use crate::auth::Visit;
 use crate::rpc::{ADMIN_GROUP, Paths, WebSettings};
-use crate::web::auth::Visit;
-use crate::web::serve::{Ends, bind};
-use crate::web::subscribers::Pages;
-use crate::web::{PORT, api, ui};
+use crate::serve::{Ends, bind};
+use crate::subscribers::Pages;
+use crate::{PORT, api, ui};
 
 struct Site {
     clusters: Arc<Clusters>,
@@ -26,7 +26,7 @@ struct Site {
 ///
 /// # Errors
 /// Names the address that cannot be bound, or the error in the settings.
-pub(in crate::web) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), String> {
+pub(crate) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), String> {
     let settings = move || WebSettings::alone(&paths).map_err(|e| e.to_string());
     settings()?;
     // Only local users are admitted, so listen on loopback by default.

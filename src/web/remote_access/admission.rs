@@ -19,16 +19,16 @@ use tower::ServiceExt as _;
 
 use super::rate_limit::{Rate, Rates};
 use super::{login, parse};
+use crate::auth::{Shown, Way};
 use crate::clock::Mono;
+use crate::i18n::Tongue;
 use crate::rpc::{
     AdminAnswer, AdminCall, Client, Guest, GuestAsk, GuestTold, Hidden, MetricsSettings, Paths,
     Scope, WebSettings, is_named,
 };
+use crate::serve::Ends;
 use crate::terms::CrmExit;
-use crate::web::auth::{Shown, Way};
-use crate::web::i18n::Tongue;
-use crate::web::serve::Ends;
-use crate::web::{allowlist, i18n};
+use crate::{allowlist, i18n};
 
 /// Timeout for daemon requests. The daemon asks other members about a login code that it does not
 /// know.

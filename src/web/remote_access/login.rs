@@ -11,8 +11,8 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::admission::{Gate, PATIENCE, Refusal, authority, refused, shown, text};
 use super::parse;
+use crate::i18n::Tongue;
 use crate::rpc::{GuestAsk, Hidden, Scope};
-use crate::web::i18n::Tongue;
 
 /// Name of the session cookie. With this prefix, browsers send it only to the host that set it, and
 /// only over TLS.

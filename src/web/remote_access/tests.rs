@@ -13,6 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 
 use super::admission::Gate;
+use crate::auth::Visit;
 use crate::cib::Cib;
 use crate::clock::{Mono, wall_ms, wall_s};
 use crate::rpc::{
@@ -20,9 +21,8 @@ use crate::rpc::{
     Grant, Guest, GuestAsk, GuestTold, Hidden, Listening, Notes, Paths, Scope, Sealer,
     SiteAuthority, Taken, Ticket, serve_tools,
 };
+use crate::serve::Ends;
 use crate::terms::CrmExit;
-use crate::web::auth::Visit;
-use crate::web::serve::Ends;
 
 const KEPT: &str = "what all members keep";
 

@@ -22,7 +22,7 @@ use tokio_rustls::TlsAcceptor;
 use super::admission::{Gate, Refusal, refused};
 use crate::process::cannot_listen;
 use crate::rpc::{GuestAsk, GuestTold, Paths, Site, WEB_PORT, WebSettings, names_in};
-use crate::web::serve::Ends;
+use crate::serve::Ends;
 
 /// Maximum number of open connections.
 const CONNECTIONS: usize = 256;
@@ -46,7 +46,7 @@ const LOOKING: Duration = Duration::from_secs(2);
 const AGAIN: Duration = Duration::from_secs(3);
 
 /// Serves these routes to remote clients, if the settings enable remote access.
-pub(in crate::web) async fn keep(paths: Paths, routes: Router) {
+pub(crate) async fn keep(paths: Paths, routes: Router) {
     let settings = match WebSettings::load(&paths) {
         Ok(settings) if settings.is_open() => settings,
         Ok(_) => return,

@@ -10,13 +10,13 @@ use super::layout::Content;
 use super::permissions::Deed;
 use super::plan::{Refused, agreed, difference, done, effect, shown};
 use super::snapshot::Now;
-use crate::cli::access::Access as _;
-use crate::cli::admin::resource::no_resource;
-use crate::cli::analysis::explain::{Asked, resource::tables};
-use crate::cli::change::{Change, Lasting, NodeDeed, Plan, Refusal, RscDeed, Terms, plan};
-use crate::cli::failure::Failure;
+use crate::i18n::Tongue;
 use crate::terms::{CrmExit, span};
-use crate::web::i18n::Tongue;
+use systole_admin::access::Access as _;
+use systole_admin::analysis::explain::{Asked, resource::tables};
+use systole_admin::change::{Change, Lasting, NodeDeed, Plan, Refusal, RscDeed, Terms, plan};
+use systole_admin::failure::Failure;
+use systole_admin::ops::resource::no_resource;
 
 /// The lifetimes offered for a move.
 const LASTING: [&str; 5] = ["1m", "10m", "30m", "8h", "forever"];
@@ -36,7 +36,7 @@ pub(super) enum Whom {
 
 /// The kind of action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::web) enum Verb {
+pub(crate) enum Verb {
     Move,
     Ban,
     Clear,
@@ -302,7 +302,7 @@ pub(super) fn reply(now: &mut Now, act: &Act, sent: &Sent) -> Result<Reply, Fail
 }
 
 /// Returns the commit options from the form.
-pub(super) fn terms(sent: &Sent, mark: crate::cli::change::Mark) -> Terms {
+pub(super) fn terms(sent: &Sent, mark: systole_admin::change::Mark) -> Terms {
     Terms {
         shown: Some(mark),
         comment: sent.get("comment").map(str::to_owned),

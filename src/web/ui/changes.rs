@@ -7,12 +7,12 @@ use super::components::{answer, cols, name, tile, time};
 use super::layout::Content;
 use super::plan::difference;
 use super::snapshot::Now;
-use crate::cli::admin::config_history::{HistoryEntry, author, configuration, entries, entry};
-use crate::cli::analysis::dashboard::Mood;
-use crate::cli::failure::Failure;
-use crate::cli::show::changes::{lines_changed, text_of};
+use crate::i18n::Tongue;
 use crate::rpc::AdminRequest;
-use crate::web::i18n::Tongue;
+use systole_admin::analysis::dashboard::Mood;
+use systole_admin::failure::Failure;
+use systole_admin::ops::config_history::{HistoryEntry, author, configuration, entries, entry};
+use systole_admin::show::changes::{lines_changed, text_of};
 
 /// Maximum number of objects named in a row.
 const NAMED: usize = 4;

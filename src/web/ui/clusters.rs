@@ -8,9 +8,9 @@ use super::components::{answer, cmd, crm, name, state, tile, time};
 use super::layout::Content;
 use super::overview::said;
 use super::snapshot::Now;
-use crate::cli::analysis::dashboard::Mood;
-use crate::web::clusters::Cluster;
-use crate::web::i18n::Tongue;
+use crate::clusters::Cluster;
+use crate::i18n::Tongue;
+use systole_admin::analysis::dashboard::Mood;
 
 /// Returns this cluster's summary as JSON, for other clusters' overviews.
 pub(super) fn own(now: &Now) -> String {

@@ -3,10 +3,10 @@
 
 use maud::{Markup, Render, html};
 
-use crate::cli::analysis::dashboard::Mood;
-use crate::cli::analysis::events::Event;
+use crate::i18n::Tongue;
 use crate::terms::DateTime;
-use crate::web::i18n::Tongue;
+use systole_admin::analysis::dashboard::Mood;
+use systole_admin::analysis::events::Event;
 
 /// Length above which a name may wrap.
 const LONG: usize = 20;

@@ -17,16 +17,16 @@ use super::permissions::Deed;
 use super::plan::{Refused, agreed, difference, done, effect, shown, status_of};
 use super::snapshot::Now;
 use crate::cib::Cib;
-use crate::cli::admin::config_history::{HistoryEntry, configuration, entries, entry};
-use crate::cli::admin::load::{How, Language};
-use crate::cli::analysis::dashboard::Mood;
-use crate::cli::change::{Change, Plan, Refusal, plan, version_of};
-use crate::cli::failure::Failure;
-use crate::cli::show::changes::{lines_changed, text_of};
+use crate::i18n::Tongue;
 use crate::rpc::AdminRequest;
 use crate::terms::CrmExit;
-use crate::web::i18n::Tongue;
 use crate::xml::Element;
+use systole_admin::analysis::dashboard::Mood;
+use systole_admin::change::{Change, Plan, Refusal, plan, version_of};
+use systole_admin::failure::Failure;
+use systole_admin::ops::config_history::{HistoryEntry, configuration, entries, entry};
+use systole_admin::ops::load::{How, Language};
+use systole_admin::show::changes::{lines_changed, text_of};
 
 /// Number of recent changes listed.
 const CHANGES: usize = 25;

@@ -7,9 +7,9 @@ use super::forms::{Reply, Sent};
 use super::layout::Content;
 use super::plan::status;
 use super::snapshot::Now;
-use crate::cli::change::end_trial;
-use crate::cli::failure::Failure;
 use crate::terms::CrmExit;
+use systole_admin::change::end_trial;
+use systole_admin::failure::Failure;
 
 /// Confirms or rolls back the change, then redirects to the previous page.
 pub(super) fn ended(now: &Now, sent: &Sent) -> Result<Reply, Failure> {

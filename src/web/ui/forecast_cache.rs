@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::cli::analysis::forecast::{Verdict, each_loss};
-use crate::web::daemon::Seen;
-use crate::web::subscribers::Pages;
+use crate::daemon::Seen;
+use crate::subscribers::Pages;
+use systole_admin::analysis::forecast::{Verdict, each_loss};
 
 /// The latest forecast, and the requests waiting for the next one.
 pub(super) struct Foreseen {

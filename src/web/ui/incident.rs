@@ -2,18 +2,18 @@
 
 use super::changes::who;
 use super::components::Words;
-use crate::cli::admin::config_history::HistoryEntry;
-use crate::cli::analysis::events::Event;
+use crate::event_log::{Note, What};
 use crate::fencer::{Action, Record, State};
-use crate::web::event_log::{Note, What};
-use crate::web::i18n::Tongue;
+use crate::i18n::Tongue;
+use systole_admin::analysis::events::Event;
+use systole_admin::ops::config_history::HistoryEntry;
 
 /// Quiet period after which the next event starts a new incident.
 const REST_MS: i64 = 10_000;
 
 /// The kind of an event. Simultaneous events are listed in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::web) enum Sort {
+pub(crate) enum Sort {
     Change,
     Trigger,
     Decision,

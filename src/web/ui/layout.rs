@@ -13,10 +13,10 @@ use super::components::{name, push, sign, time, utc};
 use super::peer_links;
 use super::permissions::Deed;
 use super::snapshot::Now;
-use crate::cli::out::visible;
+use crate::auth::Visit;
 use crate::clock;
-use crate::web::auth::Visit;
-use crate::web::i18n::Tongue;
+use crate::i18n::Tongue;
+use systole_admin::out::visible;
 
 /// Static assets: name, content type and content.
 const ASSETS: [(&str, &str, &str); 3] = [

@@ -6,10 +6,10 @@ use maud::{Markup, html};
 
 use super::components::{crm, node, tile};
 use crate::balance::status::Picture;
-use crate::cli::show::service_states::{Said, States};
-use crate::cli::show::virtual_server::{ago, of_server};
+use crate::i18n::Tongue;
 use crate::vrrp::status::Story;
-use crate::web::i18n::Tongue;
+use systole_admin::show::service_states::{Said, States};
+use systole_admin::show::virtual_server::{ago, of_server};
 
 /// Renders a tile for each virtual server and each VRRP speaker.
 pub(super) fn tiles(say: Tongue, states: &States) -> Markup {

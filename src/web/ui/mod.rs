@@ -51,7 +51,6 @@ use super::clusters::{Cluster, Clusters};
 use super::i18n::{self, Tongue};
 use super::metrics::Metrics;
 use super::subscribers::Pages;
-use crate::cli::failure::Failure;
 use crate::rpc::Paths;
 use crate::terms::CrmExit;
 use crate::xml::Limits;
@@ -62,6 +61,7 @@ use forms::{Reply, Sent};
 use layout::{Content, answered, assets};
 use permissions::Deed;
 use snapshot::Now;
+use systole_admin::failure::Failure;
 
 /// How long the overview waits for a forecast; it refreshes when the forecast is ready.
 const GLANCE: Duration = Duration::from_millis(300);

@@ -8,11 +8,11 @@ use super::components::{answer, cmd, cols, crm, log, rsc, tile};
 use super::layout::Content;
 use super::overview::nodes;
 use super::snapshot::Now;
-use crate::cli::analysis::dashboard::Mood;
-use crate::cli::analysis::events::{Event, recorded};
-use crate::cli::analysis::explain::{Asked, node::explain};
-use crate::cli::failure::Failure;
-use crate::cli::show;
+use systole_admin::analysis::dashboard::Mood;
+use systole_admin::analysis::events::{Event, recorded};
+use systole_admin::analysis::explain::{Asked, node::explain};
+use systole_admin::failure::Failure;
+use systole_admin::show;
 
 /// Maximum number of events shown.
 const EVENTS: usize = 30;

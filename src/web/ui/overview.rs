@@ -10,11 +10,11 @@ use super::components::{
 use super::layout::{Content, capital};
 use super::snapshot::Now;
 use super::strings::Stopped;
-use crate::cli::analysis::dashboard::{Board, Mood, Row};
-use crate::cli::analysis::events::recorded;
-use crate::cli::analysis::forecast::Verdict;
-use crate::cli::analysis::problems::Trouble;
-use crate::web::i18n::Tongue;
+use crate::i18n::Tongue;
+use systole_admin::analysis::dashboard::{Board, Mood, Row};
+use systole_admin::analysis::events::recorded;
+use systole_admin::analysis::forecast::Verdict;
+use systole_admin::analysis::problems::Trouble;
 
 /// Maximum number of services shown. The rest are on their own view, since this one is reloaded on
 /// every change.

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 
 use super::components::{cmd, name};
 use super::snapshot::Now;
-use crate::web::auth::Visit;
+use crate::auth::Visit;
 
 /// Maximum number of nodes linked.
 const NAMED: usize = 4;

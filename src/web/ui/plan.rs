@@ -10,11 +10,11 @@ use super::components::{Words, crm, rsc};
 use super::forms::Sent;
 use super::layout::{capital, sentence};
 use super::snapshot::Now;
-use crate::cli::analysis::dashboard::Mood;
-use crate::cli::change::{Change, Committed, Interrupted, Mark, Plan, Refusal, Terms, commit};
-use crate::cli::failure::Failure;
+use crate::i18n::Tongue;
 use crate::terms::CrmExit;
-use crate::web::i18n::Tongue;
+use systole_admin::analysis::dashboard::Mood;
+use systole_admin::change::{Change, Committed, Interrupted, Mark, Plan, Refusal, Terms, commit};
+use systole_admin::failure::Failure;
 
 /// Maximum number of services named in a sentence.
 const NAMED: usize = 4;

@@ -7,9 +7,9 @@ use super::forms::{Reply, Sent};
 use super::incident::{Incident, Moment, Sort, incidents};
 use super::snapshot::Now;
 use super::timeline::moments;
-use crate::cli::failure::Failure;
+use crate::i18n::Tongue;
 use crate::terms::CrmExit;
-use crate::web::i18n::Tongue;
+use systole_admin::failure::Failure;
 
 /// Tolerance for matching a start time: after this process restarts, times are known only to the
 /// second.
@@ -160,7 +160,7 @@ fn value(say: Tongue, it: &Incident, cluster: &str, node: &str) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::web::event_log::{Note, What};
+    use crate::event_log::{Note, What};
 
     #[test]
     fn exports_an_incident_as_text_and_json() {

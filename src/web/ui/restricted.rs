@@ -13,13 +13,13 @@ use super::layout::Content;
 use super::overview::places;
 use super::snapshot::Now;
 use crate::cib::Cib;
-use crate::cli::analysis::dashboard::{Machine, Mood, Row};
-use crate::cli::analysis::events::{Event, Operations, done_by_agents};
-use crate::cli::failure::Failure;
-use crate::cli::show::changes::{text_about, text_of};
+use crate::i18n::Tongue;
 use crate::terms::CrmExit;
-use crate::web::i18n::Tongue;
 use crate::xml::Element;
+use systole_admin::analysis::dashboard::{Machine, Mood, Row};
+use systole_admin::analysis::events::{Event, Operations, done_by_agents};
+use systole_admin::failure::Failure;
+use systole_admin::show::changes::{text_about, text_of};
 
 /// Maximum number of operations shown.
 const EVENTS: usize = 20;

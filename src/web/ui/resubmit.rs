@@ -7,7 +7,7 @@ use super::components::{Face, answer, crm, told};
 use super::configuration::{Written, editor, said_so_far};
 use super::forms::Sent;
 use super::layout::Content;
-use crate::web::i18n::Tongue;
+use crate::i18n::Tongue;
 
 /// Renders the submitted text again, or returns `None` if there was none.
 pub(super) fn content(say: Tongue, why: &str, sent: &Sent) -> Option<Content> {

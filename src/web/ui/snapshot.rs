@@ -6,17 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cib::{Cib, Command};
-use crate::cli::access::Access;
-use crate::cli::analysis::dashboard::Board;
-use crate::cli::analysis::forecast::Verdict;
-use crate::cli::failure::Failure;
+use crate::clusters::Cluster;
+use crate::daemon::Seen;
+use crate::event_log::Note;
+use crate::i18n::Tongue;
 use crate::rpc::{AdminAnswer, AdminRequest, Caller, ClusterStatus, Scope, call_blocking};
 use crate::terms::CrmExit;
-use crate::web::clusters::Cluster;
-use crate::web::daemon::Seen;
-use crate::web::event_log::Note;
-use crate::web::i18n::Tongue;
 use crate::xml::Element;
+use systole_admin::access::Access;
+use systole_admin::analysis::dashboard::Board;
+use systole_admin::analysis::forecast::Verdict;
+use systole_admin::failure::Failure;
 
 /// Timeout for further requests to the daemon.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -10,13 +10,13 @@ use super::overview::said;
 use super::snapshot::Now;
 use super::{View, failed};
 use crate::cib::Cib;
-use crate::cli::access::on_behalf;
-use crate::cli::analysis::dashboard::Board;
-use crate::cli::analysis::forecast::each_loss;
+use crate::daemon::Seen;
+use crate::i18n::Tongue;
 use crate::rpc::{Caller, ClusterStatus, Measured, Pass};
-use crate::web::daemon::Seen;
-use crate::web::i18n::Tongue;
 use crate::xml::Limits;
+use systole_admin::access::on_behalf;
+use systole_admin::analysis::dashboard::Board;
+use systole_admin::analysis::forecast::each_loss;
 
 /// A hostile name, with markup and a bidirectional override.
 const ODD: &str = "<b>\"'&amp;\u{202e}gnp";

@@ -11,15 +11,15 @@ use super::incident::{Incident, Moment, Sort, incidents};
 use super::layout::Content;
 use super::report;
 use super::snapshot::Now;
-use crate::cli::admin::config_history::entries;
-use crate::cli::analysis::dashboard::{Board, Mood};
-use crate::cli::analysis::events::{Operations, done_by_agents};
-use crate::cli::failure::Failure;
-use crate::cli::show::Fencing;
+use crate::event_log::What;
+use crate::i18n::Tongue;
 use crate::rpc::AdminRequest;
 use crate::terms::DateTime;
-use crate::web::event_log::What;
-use crate::web::i18n::Tongue;
+use systole_admin::analysis::dashboard::{Board, Mood};
+use systole_admin::analysis::events::{Operations, done_by_agents};
+use systole_admin::failure::Failure;
+use systole_admin::ops::config_history::entries;
+use systole_admin::show::Fencing;
 
 /// Number of configuration changes requested.
 const CHANGES: usize = 500;

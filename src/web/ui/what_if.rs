@@ -5,9 +5,9 @@ use maud::{Markup, html};
 use super::components::{answer, crm, lines, rsc, state, tile};
 use super::layout::Content;
 use super::snapshot::Now;
-use crate::cli::analysis::dashboard::Mood;
-use crate::cli::analysis::forecast::{Fate, Verdict};
-use crate::web::i18n::Tongue;
+use crate::i18n::Tongue;
+use systole_admin::analysis::dashboard::Mood;
+use systole_admin::analysis::forecast::{Fate, Verdict};
 
 /// Renders the view.
 pub(super) fn content(now: &Now) -> Content {

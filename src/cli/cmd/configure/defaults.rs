@@ -2,13 +2,11 @@
 //! from its set, which restores the built-in default.
 
 use crate::{
-    cli::{
-        admin::configuration::{Session, put},
-        cmd::commit::change,
-        failure::Failure,
-        shell::Shell,
-    },
+    cmd::commit::change,
+    failure::Failure,
     language::Document,
+    ops::configuration::{Session, put},
+    shell::Shell,
     xml::Element,
 };
 

@@ -3,14 +3,12 @@
 use std::{fs, io::Read};
 
 use crate::{
-    cli::{
-        admin::load::{self, How, Language, Text},
-        args::{Apply, Committing},
-        cmd::commit,
-        decode,
-        failure::Failure,
-        shell::Shell,
-    },
+    args::{Apply, Committing},
+    cmd::commit,
+    decode,
+    failure::Failure,
+    ops::load::{self, How, Language, Text},
+    shell::Shell,
     terms::CrmExit,
     xml::Limits,
 };

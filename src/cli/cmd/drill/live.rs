@@ -7,20 +7,18 @@ use serde_json::json;
 
 use super::{as_json, as_text};
 use crate::{
+    access,
+    analysis::forecast::{self, Interruption, Verdict},
+    args::Drill,
     cib::Cib,
-    cli::{
-        access,
-        admin::{facts::facts_of, node, object, plan, wait},
-        analysis::forecast::{self, Interruption, Verdict},
-        args::Drill,
-        failure::Failure,
-        shell::Shell,
-        waiting::{Borrowed, Waiting},
-    },
     clock::{self, Mono},
+    failure::Failure,
     fencer,
+    ops::{facts::facts_of, node, object, plan, wait},
     rpc::AdminRequest,
+    shell::Shell,
     terms::{CrmExit, span},
+    waiting::{Borrowed, Waiting},
     xml::Element,
 };
 

@@ -7,9 +7,9 @@ use std::path::Path;
 use thiserror::Error;
 
 use super::args::Source;
+use crate::access::reach;
 use crate::cib::{self, Cib, Violation, config::chains};
-use crate::cli::access::reach;
-use crate::cli::scheduler_inputs;
+use crate::scheduler_inputs;
 use crate::terms::CrmExit;
 use crate::xml::{self, Element, Limits};
 
@@ -33,7 +33,7 @@ pub(super) enum Error {
         chain: chains::TooLong,
     },
     #[error("failed to query the running cluster ({0}); use -x to read a CIB from a file")]
-    NoCluster(crate::cli::failure::Failure),
+    NoCluster(crate::failure::Failure),
 }
 
 impl Error {

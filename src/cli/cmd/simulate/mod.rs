@@ -21,10 +21,10 @@ use thiserror::Error;
 
 use self::args::{Options, UsageError};
 use self::report::Report;
-use crate::cli::out::Out;
-use crate::cli::show::Wanted;
 use crate::graph;
+use crate::out::Out;
 use crate::policy::{self, Input, facts};
+use crate::show::Wanted;
 use crate::simulate::{self as what_if, Draft, Ending, Known, OpSpec};
 use crate::terms::{CrmExit, DateTime};
 use crate::xml::{Element, write};

@@ -7,8 +7,8 @@ use rustix::time::{ClockId, clock_gettime};
 use super::args::{Options, Source};
 use super::report::Report;
 use super::{Failure, effective_time, input};
-use crate::cli::show::Entry;
 use crate::policy::{self, Input};
+use crate::show::Entry;
 
 pub(super) fn run(folder: &Path, options: &Options, report: &mut Report) -> Result<(), Failure> {
     let unreadable = |error| {

@@ -1,9 +1,9 @@
 //! Output of a simulation run, as text or XML.
 
-use crate::cli::api_version;
-use crate::cli::show::{self, Entry, Page, Wanted, xml};
+use crate::api_version;
 use crate::policy::Outcome;
 use crate::policy::facts::Facts;
+use crate::show::{self, Entry, Page, Wanted, xml};
 use crate::simulate::{Modification, Step, step_text};
 use crate::terms::CrmExit;
 use crate::xml::{Element, write};

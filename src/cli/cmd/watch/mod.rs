@@ -14,17 +14,15 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::{
+    analysis::forecast,
+    args,
     cib::Version,
-    cli::{
-        analysis::forecast,
-        args,
-        failure::Failure,
-        shell::Shell,
-        watch::{Answer, Case, Difference, Memory, News, Seen, in_older_words},
-    },
     clock,
+    failure::Failure,
     policy::Input,
+    shell::Shell,
     terms::CrmExit,
+    watch::{Answer, Case, Difference, Memory, News, Seen, in_older_words},
     xml::{self, Element, Limits, write},
 };
 

@@ -3,13 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use crate::{
-    cli::{
-        access,
-        cmd::simulate::{self, Shown, Source},
-        failure::Failure,
-        watch::Answer,
-    },
+    access,
+    cmd::simulate::{self, Shown, Source},
+    failure::Failure,
     terms::CrmExit,
+    watch::Answer,
 };
 
 use super::source::run;

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use crate::cli::{args, failure::Failure, scheduler_inputs};
 use crate::process::{self, How, Spec};
 use crate::terms::CrmExit;
 use crate::xml::Limits;
+use crate::{args, failure::Failure, scheduler_inputs};
 
 /// Timeout for external commands.
 const LIMIT: Duration = Duration::from_secs(60);

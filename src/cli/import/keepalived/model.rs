@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::blocks::Item;
-use crate::cli::import::note::Place;
+use crate::import::note::Place;
 
 /// Agent parameters by name.
 pub(super) type Named = BTreeMap<&'static str, String>;

@@ -8,8 +8,8 @@ mod notify;
 mod server;
 mod track;
 
-use crate::cli::import::draft::Draft;
-use crate::cli::import::note::Broken;
+use crate::import::draft::Draft;
+use crate::import::note::Broken;
 
 use super::model::{Announcing, Host};
 use crate::blocks::Item;

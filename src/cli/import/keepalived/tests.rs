@@ -3,8 +3,8 @@ mod mixed;
 mod servers;
 mod tracks;
 
-use crate::cli::import::tests::{around, broken, imported, source, text, told};
-use crate::cli::import::{Kind, Source, Surroundings, import};
+use crate::import::tests::{around, broken, imported, source, text, told};
+use crate::import::{Kind, Source, Surroundings, import};
 
 fn of(node: Option<&str>, file: &str, text: &str) -> Source {
     Source {
@@ -290,7 +290,7 @@ fn omits_lines_that_keepalived_ignores() {
 }
 
 /// Imports one file for two hosts: `@a` lines apply to the first, `@b` lines to the second.
-fn two(lines: &str) -> (String, crate::cli::import::Import) {
+fn two(lines: &str) -> (String, crate::import::Import) {
     let conf = format!(
         "vrrp_instance V {{\n@a priority 100\n@b priority 90\n virtual_ipaddress {{\n 10.0.0.1/8\n }}\n{lines}}}\n"
     );

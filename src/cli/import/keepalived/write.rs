@@ -20,8 +20,8 @@ mod vip;
 
 use std::collections::BTreeSet;
 
-use crate::cli::import::draft::Draft;
-use crate::cli::import::note::{Broken, Place};
+use crate::import::draft::Draft;
+use crate::import::note::{Broken, Place};
 use crate::language::is_id;
 
 use super::merge::{self, Router, Together};

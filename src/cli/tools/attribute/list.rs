@@ -2,7 +2,9 @@
 
 use crate::{
     cib::config::options::{Audience, ClusterOption, Kind, OPTIONS},
-    cli::{failure::Failure, show::xml::text_element, tools::tool::Tool},
+    failure::Failure,
+    show::xml::text_element,
+    tools::tool::Tool,
     xml::Element,
 };
 

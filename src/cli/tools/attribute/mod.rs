@@ -11,20 +11,18 @@ mod list;
 use regex::Regex;
 
 use crate::{
-    cli::{
-        admin::{
-            attribute::{self, Found, Place, known},
-            attribute_manager,
-            node::attribute_node,
-            object::{self, Set},
-        },
-        failure::Failure,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
+    failure::Failure,
+    ops::{
+        attribute::{self, Found, Place, known},
+        attribute_manager,
+        node::attribute_node,
+        object::{self, Set},
     },
     terms::CrmExit,
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::Element,
 };
 

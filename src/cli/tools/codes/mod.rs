@@ -6,14 +6,12 @@
 mod table;
 
 use crate::{
-    cli::{
-        failure::{Failure, system_text},
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
+    failure::{Failure, system_text},
     terms::CrmExit,
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::Element,
 };
 

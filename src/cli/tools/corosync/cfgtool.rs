@@ -1,17 +1,15 @@
 //! `corosync-cfgtool`: shows this node's connections to its peers. Each local address is a link.
 
 use crate::{
-    cli::{
-        admin::membership::Ring,
-        failure::Failure,
-        tools::{
-            options::{Options, help},
-            tool::Tool,
-        },
-    },
+    failure::Failure,
+    ops::membership::Ring,
     raft::Member,
     rpc::AdminRequest,
     terms::{CrmExit, NodeId},
+    tools::{
+        options::{Options, help},
+        tool::Tool,
+    },
 };
 
 const OPTIONS: &[(char, &str, bool)] = &[

@@ -1,16 +1,14 @@
 //! `corosync-cmapctl`: a read-only key/value view, limited to the keys that clients read.
 
 use crate::{
-    cli::{
-        admin::membership::Ring,
-        failure::Failure,
-        tools::{
-            options::{Options, help},
-            tool::Tool,
-        },
-    },
+    failure::Failure,
+    ops::membership::Ring,
     raft::Member,
     terms::CrmExit,
+    tools::{
+        options::{Options, help},
+        tool::Tool,
+    },
 };
 
 const OPTIONS: &[(char, &str, bool)] = &[

@@ -5,11 +5,11 @@
 use crate::raft::Member;
 
 /// The name of the file.
-pub(crate) const NAME: &str = "corosync.conf";
+pub const NAME: &str = "corosync.conf";
 
 /// Renders the file content.
 #[must_use]
-pub(crate) fn text<'m>(
+pub fn text<'m>(
     cluster: &str,
     uuid: &str,
     members: impl IntoIterator<Item = &'m Member>,

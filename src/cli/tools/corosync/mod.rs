@@ -7,5 +7,5 @@
 
 pub(crate) mod cfgtool;
 pub(crate) mod cmapctl;
-pub(crate) mod conf;
+pub mod conf;
 pub(crate) mod quorumtool;

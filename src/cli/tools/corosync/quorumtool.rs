@@ -4,16 +4,14 @@
 use std::io::Write as _;
 
 use crate::{
-    cli::{
-        admin::membership::Ring,
-        failure::Failure,
-        show::quorum::{self, Order, Style},
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
+    failure::Failure,
+    ops::membership::Ring,
+    show::quorum::{self, Order, Style},
     terms::CrmExit,
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
 };
 
 const OPTIONS: &[(char, &str, bool)] = &[

@@ -9,9 +9,9 @@ use crate::{
         Cib,
         status::history::{self, Entry},
     },
-    cli::show::Fencing,
     fencer::{Record, State},
     process::{self, How, Spec},
+    show::Fencing,
     terms::{CrmExit, ExecStatus, OcfExit},
 };
 

@@ -1,6 +1,6 @@
 //! Key bindings of the live view: each toggles a part of the display, `?` lists them and `q` quits.
 
-use crate::cli::{
+use crate::{
     failure::Failure,
     show::{
         Wanted,

@@ -11,22 +11,20 @@ use std::{io::IsTerminal, io::Write, path::PathBuf, time::Duration};
 
 use self::keys::Pressed;
 use crate::{
-    cli::{
-        access,
-        failure::Failure,
-        out::Out,
-        show::{
-            self, Fencing,
-            monitor::{Change, Form, Head, Look, Page, Sections},
-        },
-        terminal::{self, keyboard::Keyboard},
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
+    access,
+    failure::Failure,
+    out::Out,
     process,
+    show::{
+        self, Fencing,
+        monitor::{Change, Form, Head, Look, Page, Sections},
+    },
+    terminal::{self, keyboard::Keyboard},
     terms::{CrmExit, span},
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
     xml::{Element, write},
 };
 
@@ -371,7 +369,7 @@ fn one_page(
 /// Wraps elements in the XML result envelope.
 fn framed(tool: &Tool, elements: Vec<Element>, exit: CrmExit, errors: &[String]) -> String {
     let document = show::xml::envelope(&tool.answer.request, elements, exit, errors);
-    write::pretty(&crate::cli::api_version::spoken_here(document))
+    write::pretty(&crate::api_version::spoken_here(document))
 }
 
 /// Continues in a background process. Startup errors are reported first, and the output and pid

@@ -8,9 +8,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use regex::Regex;
 
 use crate::{
-    cli::{admin::node::local_node, failure::Failure, scheduler_inputs, tools::tool::Tool},
+    failure::Failure,
+    ops::node::local_node,
     process::{self, How, Spec},
     rpc::{NodeConfig, Paths},
+    scheduler_inputs,
+    tools::tool::Tool,
     xml::{self, Limits, write},
 };
 

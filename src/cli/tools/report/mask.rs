@@ -3,7 +3,7 @@
 
 use regex::{Captures, Regex};
 
-use crate::{cli::failure::Failure, language::SECRET_WORDS, xml::Element};
+use crate::{failure::Failure, language::SECRET_WORDS, xml::Element};
 
 /// The replacement for a masked value.
 const MASK: &str = "****";

@@ -16,16 +16,14 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::{
-    cli::{
-        failure::Failure,
-        tools::{
-            options::{Options, help, version},
-            tool::Tool,
-        },
-    },
     clock,
+    failure::Failure,
     rpc::{PartWanted, Paths},
     terms::CrmExit,
+    tools::{
+        options::{Options, help, version},
+        tool::Tool,
+    },
 };
 
 use self::{collect::Collected, mask::Masks, period::Period};

@@ -11,15 +11,13 @@ use futures_util::future::join_all;
 use uuid::Uuid;
 
 use crate::{
+    access::question,
     cib::status::node_state::NodeState,
-    cli::{
-        access::question,
-        failure::Failure,
-        tools::{corosync::conf, tool::Tool},
-    },
     clock::Mono,
+    failure::Failure,
     process::{self, How, Spec},
     rpc::{AdminAnswer, AdminRequest, PartAnswer, PartAsk, PartRequest, PartWanted, Paths},
+    tools::{corosync::conf, tool::Tool},
 };
 
 use super::Asked;

@@ -2,7 +2,7 @@
 
 use jiff::{Timestamp, civil, tz::TimeZone};
 
-use crate::{cli::failure::Failure, clock, terms::DateTime};
+use crate::{clock, failure::Failure, terms::DateTime};
 
 /// Start and end, in seconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    cli::{admin::agents, failure::Failure, show::xml::text_element, tools::tool::Tool},
-    xml::Element,
+    failure::Failure, ops::agents, show::xml::text_element, tools::tool::Tool, xml::Element,
 };
 
 use super::query::item_list;

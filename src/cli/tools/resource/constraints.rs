@@ -4,19 +4,17 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    cli::{
-        admin::facts::{facts_of, found},
-        failure::Failure,
-        show::{Entry, Page},
-        tools::tool::Tool,
-    },
+    failure::Failure,
+    ops::facts::{facts_of, found},
     policy::{
         ColIdx, RscIdx,
         causes::Cause,
         constraints::{self, Colocation, Constraints},
         facts::Facts,
     },
+    show::{Entry, Page},
     terms::Role,
+    tools::tool::Tool,
     xml::Element,
 };
 

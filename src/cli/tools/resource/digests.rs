@@ -2,11 +2,8 @@
 //! (rules/input §28)
 
 use crate::{
-    cli::{
-        admin::facts::{facts_of, found, known_node},
-        failure::Failure,
-        tools::tool::Tool,
-    },
+    failure::Failure,
+    ops::facts::{facts_of, found, known_node},
     policy::{
         NodeIdx, NvTable, RscIdx,
         facts::{
@@ -15,6 +12,7 @@ use crate::{
         },
     },
     terms::{CrmExit, OcfExit, Verb},
+    tools::tool::Tool,
     xml::{Element, digest},
 };
 

@@ -1,12 +1,10 @@
 //! `--force-*` and `--validate`: run a resource's agent locally, bypassing the cluster.
 
 use crate::{
-    cli::{
-        admin::run_agent::{self, Ran, Subject, Task},
-        failure::Failure,
-        show::{self, xml::text_element},
-        tools::tool::Tool,
-    },
+    failure::Failure,
+    ops::run_agent::{self, Ran, Subject, Task},
+    show::{self, xml::text_element},
+    tools::tool::Tool,
     xml::Element,
 };
 

@@ -2,17 +2,15 @@
 
 use crate::{
     cib::Cib,
-    cli::{
-        admin::{
-            facts::{facts_of, find, found, known_node, no_instance, nodes_of},
-            moves::{made_by_us, wanted_place},
-        },
-        failure::Failure,
-        tools::tool::Tool,
-    },
     clock,
+    failure::Failure,
+    ops::{
+        facts::{facts_of, find, found, known_node, no_instance, nodes_of},
+        moves::{made_by_us, wanted_place},
+    },
     policy::{DateVerdict, NodeIdx, RscIdx, facts::Facts, judge_date},
     terms::{CrmExit, DateTime, Duration, Role},
+    tools::tool::Tool,
     xml::Element,
 };
 

@@ -1,10 +1,7 @@
 //! `--list-options`: the meta attributes of primitives, and the parameters common to all fence
 //! devices.
 
-use crate::{
-    cli::{failure::Failure, show::xml::text_element, tools::tool::Tool},
-    xml::Element,
-};
+use crate::{failure::Failure, show::xml::text_element, tools::tool::Tool, xml::Element};
 
 /// An option: whether it is advanced, its name, value type, allowed values, default and
 /// description.

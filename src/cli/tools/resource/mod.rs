@@ -19,23 +19,21 @@ mod why;
 pub(crate) use metadata::meta_attributes;
 
 use crate::{
-    cli::{
-        admin::{
-            facts::{facts_of, find, known_node, running_on},
-            object::{self, Set},
-            resource::{self, no_resource},
-            restart,
-            run_agent::{self, Task},
-            wait,
-        },
-        failure::Failure,
-        show,
-        tools::{
-            options::{Options, help, version},
-            tool::{Format, Tool},
-        },
+    failure::Failure,
+    ops::{
+        facts::{facts_of, find, known_node, running_on},
+        object::{self, Set},
+        resource::{self, no_resource},
+        restart,
+        run_agent::{self, Task},
+        wait,
     },
+    show,
     terms::CrmExit,
+    tools::{
+        options::{Options, help, version},
+        tool::{Format, Tool},
+    },
     xml::Element,
 };
 

@@ -4,18 +4,16 @@
 
 use crate::{
     cib::{self, Cib, Command, Op, Target},
-    cli::{
-        admin::{
-            facts::{facts_of, find, found},
-            object::{self, Set},
-            resource::no_resource,
-        },
-        failure::Failure,
-        show::xml::text_element,
-        tools::tool::Tool,
+    failure::Failure,
+    ops::{
+        facts::{facts_of, find, found},
+        object::{self, Set},
+        resource::no_resource,
     },
     policy::constraints,
+    show::xml::text_element,
     terms::text,
+    tools::tool::Tool,
     xml::{Element, id_of},
 };
 

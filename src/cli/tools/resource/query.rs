@@ -1,16 +1,14 @@
 //! Resource queries: list them, show one's configuration, or locate one.
 
 use crate::{
-    cli::{
-        admin::{
-            facts::{facts_of, found, leaves, places},
-            object,
-        },
-        failure::Failure,
-        show::{self, xml::text_element},
-        tools::tool::Tool,
+    failure::Failure,
+    ops::{
+        facts::{facts_of, found, leaves, places},
+        object,
     },
+    show::{self, xml::text_element},
     terms::CrmExit,
+    tools::tool::Tool,
     xml::{Element, write},
 };
 

@@ -1,7 +1,9 @@
 //! Tests of command lines against a CIB file: their output and the resulting CIB.
 
 use crate::{
-    cli::{access::File, out::Kept, tools::tool::Answer},
+    access::File,
+    out::Kept,
+    tools::tool::Answer,
     xml::{self, Limits},
 };
 
@@ -53,7 +55,7 @@ fn crm_resource_on(cib: &str, line: &str) -> (i32, String, Element) {
     let kept = Kept::default();
     let mut tool = Tool {
         access: Box::new(File::new(&file)),
-        out: crate::cli::out::Out::to(kept.clone()),
+        out: crate::out::Out::to(kept.clone()),
         answer: Answer::new("crm_resource", &args),
     };
     let result = run(&mut tool, &args);

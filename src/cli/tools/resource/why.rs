@@ -1,14 +1,12 @@
 //! `--why`: configuration settings that keep resources from running.
 
 use crate::{
-    cli::{
-        admin::facts::{facts_of, found, known_node},
-        failure::Failure,
-        show::xml::yes_no,
-        tools::tool::Tool,
-    },
+    failure::Failure,
+    ops::facts::{facts_of, found, known_node},
     policy::{NodeIdx, RscIdx, facts::Facts},
+    show::xml::yes_no,
     terms::{Role, Score},
+    tools::tool::Tool,
     xml::Element,
 };
 

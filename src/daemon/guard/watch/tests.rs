@@ -216,7 +216,7 @@ fn an_address_is_removed_once_when_its_short_lease_lapses_and_services_stay() {
 
 #[test]
 fn a_new_guard_meets_the_deadlines_of_one_that_was_killed() {
-    use crate::daemon::guard::Journal;
+    use crate::guard::Journal;
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut first = Watch::default();
     let mut journal = Journal::open(dir.path(), &mut first, Mono(1_000)).expect("writable");

@@ -2,8 +2,8 @@
 
 use maud::Markup;
 
-use crate::web::i18n::texts;
-use crate::web::ui::actions::Verb;
+use crate::i18n::texts;
+use crate::ui::actions::Verb;
 
 texts! {
     /// Label of the button that opens the action's preview.

@@ -1,7 +1,7 @@
 //! Formatting of numbers and lists, and UI strings shared by several views.
 
+use crate::i18n::{Tongue, texts};
 use crate::terms::span;
-use crate::web::i18n::{Tongue, texts};
 
 texts! {
     in_a_shell { en "in a shell" de "auf der Kommandozeile" zh "在命令行中" }
@@ -21,7 +21,7 @@ texts! {
 
 impl Tongue {
     /// Joins two sentences.
-    pub(in crate::web) fn then(self, one: &str, next: &str) -> String {
+    pub(crate) fn then(self, one: &str, next: &str) -> String {
         let gap = match self {
             Self::En | Self::De => " ",
             Self::Zh => "",
@@ -30,7 +30,7 @@ impl Tongue {
     }
 
     /// Returns the list separator.
-    pub(in crate::web) fn comma(self) -> &'static str {
+    pub(crate) fn comma(self) -> &'static str {
         match self {
             Self::En | Self::De => ", ",
             Self::Zh => "、",
@@ -38,7 +38,7 @@ impl Tongue {
     }
 
     /// Formats a list as `a, b and c`.
-    pub(in crate::web) fn names(self, names: &[String]) -> String {
+    pub(crate) fn names(self, names: &[String]) -> String {
         match names {
             [] => String::new(),
             [one] => one.clone(),
@@ -47,7 +47,7 @@ impl Tongue {
     }
 
     /// Formats a duration for display.
-    pub(in crate::web) fn lasts(self, ms: u64) -> String {
+    pub(crate) fn lasts(self, ms: u64) -> String {
         match ms {
             0..1_000 => format!("{ms}\u{a0}ms"),
             1_000..60_000 => {

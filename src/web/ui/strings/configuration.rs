@@ -2,7 +2,7 @@
 
 use maud::Markup;
 
-use crate::web::i18n::texts;
+use crate::i18n::texts;
 
 texts! {
     plan { en "Plan" de "Plan" zh "计划" }

@@ -2,7 +2,7 @@
 
 use maud::Markup;
 
-use crate::web::i18n::texts;
+use crate::i18n::texts;
 
 texts! {
     real_servers { en "Real servers" de "Echte Server" zh "真实服务器" }

@@ -2,7 +2,7 @@
 
 use maud::Markup;
 
-use crate::web::i18n::texts;
+use crate::i18n::texts;
 
 texts! {
     log_in { en "Log in" de "Anmelden" zh "登录" }

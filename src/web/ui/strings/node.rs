@@ -1,6 +1,6 @@
 //! UI strings for the node pages.
 
-use crate::web::i18n::texts;
+use crate::i18n::texts;
 
 texts! {
     all_nodes_there { en "All nodes are online." de "Alle Knoten sind da." zh "所有节点均在线。" }

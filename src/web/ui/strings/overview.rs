@@ -2,12 +2,12 @@
 
 use maud::Markup;
 
-use crate::cli::analysis::dashboard::State;
-use crate::web::i18n::{Tongue, texts};
+use crate::i18n::{Tongue, texts};
+use systole_admin::analysis::dashboard::State;
 
 /// Services that would stop.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::web) enum Stopped<'s> {
+pub(crate) enum Stopped<'s> {
     One(&'s str),
     /// A list of names.
     Some(&'s str),
@@ -183,7 +183,7 @@ texts! {
 
 impl Tongue {
     /// Returns the headline for a service and its warning state.
-    pub(in crate::web) fn told_of(self, service: &str, state: &State) -> String {
+    pub(crate) fn told_of(self, service: &str, state: &State) -> String {
         self.service_does(service, &self.does(state))
     }
 }

@@ -2,7 +2,7 @@
 
 use maud::Markup;
 
-use crate::web::i18n::texts;
+use crate::i18n::texts;
 
 texts! {
     /// The subject of the preview sentence for a configuration change.

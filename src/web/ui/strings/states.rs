@@ -1,7 +1,7 @@
 //! UI strings for resource and node states.
 
-use crate::cli::analysis::dashboard::{Make, Part, Place, State};
-use crate::web::i18n::{Tongue, texts};
+use crate::i18n::{Tongue, texts};
+use systole_admin::analysis::dashboard::{Make, Part, Place, State};
 
 texts! {
     /// A resource's state, worded to follow its name.
@@ -111,7 +111,7 @@ texts! {
 
 impl Tongue {
     /// Returns a resource's role on a node, if the role differs between nodes.
-    pub(in crate::web) fn part(self, part: Part) -> Option<&'static str> {
+    pub(crate) fn part(self, part: Part) -> Option<&'static str> {
         match part {
             Part::Same => None,
             Part::Leads => Some(self.leads()),

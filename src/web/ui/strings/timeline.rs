@@ -2,8 +2,8 @@
 
 use maud::Markup;
 
-use crate::web::i18n::texts;
-use crate::web::ui::incident::Sort;
+use crate::i18n::texts;
+use crate::ui::incident::Sort;
 
 texts! {
     how_far_back {

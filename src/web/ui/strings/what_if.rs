@@ -2,9 +2,9 @@
 
 use maud::Markup;
 
-use crate::cli::analysis::forecast::Interruption;
+use crate::i18n::{Tongue, texts};
 use crate::terms::span;
-use crate::web::i18n::{Tongue, texts};
+use systole_admin::analysis::forecast::Interruption;
 
 texts! {
     same_as_text { en "As text" de "Dasselbe als Text" zh "文本形式" }
@@ -86,7 +86,7 @@ texts! {
 
 impl Tongue {
     /// Returns the predicted downtime, if it can be estimated.
-    pub(in crate::web) fn away(self, it: &Interruption) -> Option<String> {
+    pub(crate) fn away(self, it: &Interruption) -> Option<String> {
         let told = match it.known {
             true => self.away_for(&span::readable(it.ms?)),
             false => it

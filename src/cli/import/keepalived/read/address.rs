@@ -4,8 +4,8 @@
 use std::net::IpAddr;
 
 use crate::blocks::Item;
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::model::{Address, Instance, Path};
+use crate::import::draft::Draft;
+use crate::import::keepalived::model::{Address, Instance, Path};
 
 /// Reads one address.
 pub(super) fn address(

@@ -3,9 +3,9 @@
 
 use crate::balance::global;
 use crate::blocks::Item;
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::model::{Globals, Host};
-use crate::cli::import::note::Broken;
+use crate::import::draft::Draft;
+use crate::import::keepalived::model::{Globals, Host};
+use crate::import::note::Broken;
 
 use super::{block, first, ignored, value};
 

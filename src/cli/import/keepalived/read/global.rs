@@ -2,9 +2,9 @@
 //! process settings.
 
 use crate::blocks::Item;
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::model::{Globals, Host};
-use crate::cli::import::note::Broken;
+use crate::import::draft::Draft;
+use crate::import::keepalived::model::{Globals, Host};
+use crate::import::note::Broken;
 
 use super::{ABOUT_KEEPALIVED, common, instance, is_on, notify, seconds, value};
 

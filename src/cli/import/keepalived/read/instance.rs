@@ -2,9 +2,9 @@
 //! which exists only in mixed mode.
 
 use crate::blocks::Item;
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::model::{Host, Instance, Named, Notify, SyncGroup};
-use crate::cli::import::note::Broken;
+use crate::import::draft::Draft;
+use crate::import::keepalived::model::{Host, Instance, Named, Notify, SyncGroup};
+use crate::import::note::Broken;
 
 use super::{
     ABOUT_KEEPALIVED, address, announced, block, first, ignored, is_on, name, notify, number,

@@ -1,9 +1,9 @@
 //! Reads notification scripts, the users they run as, and mail settings.
 
 use crate::blocks::Item;
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::model::{Host, Notify, Program};
-use crate::cli::import::note::Broken;
+use crate::import::draft::Draft;
+use crate::import::keepalived::model::{Host, Notify, Program};
+use crate::import::note::Broken;
 
 use super::{first, is_on, value};
 

@@ -6,9 +6,9 @@ use std::net::IpAddr;
 
 use crate::balance;
 use crate::blocks::Item;
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::model::{Host, Server, Test};
-use crate::cli::import::note::Broken;
+use crate::import::draft::Draft;
+use crate::import::keepalived::model::{Host, Server, Test};
+use crate::import::note::Broken;
 
 use super::{block, first, ignored, is_on, track};
 
@@ -310,7 +310,7 @@ fn remove(lines: &mut Vec<Item>, path: &[usize]) -> Option<Item> {
 }
 
 /// Formats lines as the value of the `config` parameter.
-pub(in crate::cli::import::keepalived) fn text(lines: &[Item]) -> String {
+pub(in crate::import::keepalived) fn text(lines: &[Item]) -> String {
     let one = |line: &Item| {
         let words = words(line);
         match &line.block {

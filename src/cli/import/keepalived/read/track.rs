@@ -2,9 +2,9 @@
 //! them.
 
 use crate::blocks::Item;
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::model::{Host, Run, Script, Test, Track};
-use crate::cli::import::note::Broken;
+use crate::import::draft::Draft;
+use crate::import::keepalived::model::{Host, Run, Script, Test, Track};
+use crate::import::note::Broken;
 
 use super::{block, first, ignored, name, notify, number, number_of, seconds, unknown, value};
 

@@ -39,7 +39,7 @@ vrrp_instance V {
 }
 ";
 
-fn read(is_mixed: bool) -> crate::cli::import::Import {
+fn read(is_mixed: bool) -> crate::import::Import {
     let around = Surroundings {
         is_mixed,
         ..around()

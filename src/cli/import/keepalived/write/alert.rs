@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::model::{Host, Notify, Program, Server};
-use crate::cli::import::note::Broken;
+use crate::import::draft::Draft;
+use crate::import::keepalived::model::{Host, Notify, Program, Server};
+use crate::import::note::Broken;
 use crate::language::value_text;
 
 use super::params::{Params, pairs};

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::model::{Host, Run, Test, Track};
-use crate::cli::import::note::{Broken, Place};
+use crate::import::draft::Draft;
+use crate::import::keepalived::model::{Host, Run, Test, Track};
+use crate::import::note::{Broken, Place};
 use crate::language::value_text;
 
 use super::{Target, id, params::pairs, plain};

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::model::Host;
-use crate::cli::import::note::{Broken, Place};
+use crate::import::draft::Draft;
+use crate::import::keepalived::model::Host;
+use crate::import::note::{Broken, Place};
 
 use super::params::pairs;
 use super::{Target, check, id};

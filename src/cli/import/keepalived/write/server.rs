@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::model::{Host, Server};
-use crate::cli::import::keepalived::read::server_text;
-use crate::cli::import::note::Broken;
+use crate::import::draft::Draft;
+use crate::import::keepalived::model::{Host, Server};
+use crate::import::keepalived::read::server_text;
+use crate::import::note::Broken;
 
 use super::alert::Told;
 use super::params::{Params, by_host};

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use crate::cli::import::draft::Draft;
-use crate::cli::import::keepalived::merge::Router;
-use crate::cli::import::keepalived::model::{Address, Host, Instance, Path};
-use crate::cli::import::note::{Broken, Place};
+use crate::import::draft::Draft;
+use crate::import::keepalived::merge::Router;
+use crate::import::keepalived::model::{Address, Host, Instance, Path};
+use crate::import::note::{Broken, Place};
 
 use super::params::{Params, by_host};
 use super::{Target, id, operations, placement};

@@ -1,0 +1,648 @@
+//! Cluster access for commands: read the CIB, write to it and query the daemon. Offline, a CIB file
+//! replaces the cluster.
+
+use std::ffi::OsStr;
+use std::ffi::OsString;
+use std::{
+    fs,
+    io::{Read, Write},
+    os::unix::fs::{FileTypeExt, OpenOptionsExt, PermissionsExt},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use uuid::Uuid;
+
+use crate::{
+    cib::{self, Cib, Command},
+    clock,
+    raft::Outcome,
+    rpc::{self, AdminAnswer, AdminRequest, Behalf, ClusterStatus, Pass, Paths, Question},
+    terms::{CrmExit, FEATURE_SET, text},
+    xml::{Element, Limits, write},
+};
+
+use super::failure::Failure;
+
+/// A connection to a live cluster or to a CIB file.
+pub trait Access {
+    /// Returns the current CIB.
+    fn cib(&mut self) -> Result<Cib, Failure>;
+
+    /// Returns the current CIB and, if a daemon is available, its cluster status.
+    fn whole(&mut self) -> Result<(Cib, Option<ClusterStatus>), Failure> {
+        let cib = self.cib()?;
+        let status = match self.live().then(|| self.ask(AdminRequest::Status)) {
+            Some(Ok(AdminAnswer::Status(status))) => Some(*status),
+            _ => None,
+        };
+        Ok((cib, status))
+    }
+
+    /// Returns the current CIB as policy engine input. Fails if ACLs hide sections, since a partial
+    /// CIB gives different decisions.
+    fn deciding(&mut self) -> Result<Cib, Failure> {
+        let cib = self.cib()?;
+        let hidden = hidden(&cib);
+        if hidden.is_empty() || !self.live() {
+            return Ok(cib);
+        }
+        Err(Failure::new(
+            CrmExit::INSUFFICIENT_PRIV,
+            format!(
+                "ACLs hide part of the CIB from this user ({}), so the result would differ from \
+                 the cluster's decisions",
+                hidden.join(", ")
+            ),
+        )
+        .cure("run it as root, or use a role with `read xpath:/cib`"))
+    }
+
+    /// Applies one atomic change.
+    fn write(&mut self, command: Command) -> Result<Option<Element>, Failure>;
+
+    /// Sends a request that only a daemon can answer.
+    fn ask(&mut self, request: AdminRequest) -> Result<AdminAnswer, Failure>;
+
+    /// Whether this is a live cluster.
+    fn live(&self) -> bool;
+
+    /// Applies one atomic change that is rolled back unless it is confirmed in time.
+    fn try_out(&mut self, _: Command, _within_s: u64) -> Result<(), Failure> {
+        Err(Failure::new(
+            CrmExit::DISCONNECTED,
+            "automatic rollback requires a running cluster",
+        )
+        .cure("omit --confirm-within, or unset CIB_file"))
+    }
+
+    /// Returns a warning if the displayed status may not match the CIB that was read; normally
+    /// `None`.
+    fn doubt(&self) -> Option<String> {
+        None
+    }
+
+    /// Sets the comment recorded in the configuration history for subsequent changes.
+    fn comment_on(&mut self, _: &str) {}
+
+    /// Applies the difference between two locally computed CIB versions as a patch, which may
+    /// include status. Fails if the same part was modified concurrently.
+    fn apply_patch(&mut self, old: &Element, new: &Element) -> Result<bool, Failure> {
+        let patch = cib::patch::diff(old, new).without_versions();
+        if patch.changes.is_empty() {
+            return Ok(false);
+        }
+        let mut command =
+            Command::new(cib::Op::Patch, cib::Target::Whole, Some(patch.to_element()));
+        command.origin.client = "crm".to_owned();
+        self.write(command).map(|_| true).map_err(|failure| {
+            if failure.exit == CrmExit::ERROR {
+                return failure
+                    .cure("the configuration was modified concurrently; repeat the change");
+            }
+            failure
+        })
+    }
+}
+
+/// Edits the CIB with a single patch. Returns whether anything changed.
+#[doc(hidden)]
+pub fn edit(
+    access: &mut dyn Access,
+    work: impl FnOnce(&mut Element) -> Result<(), Failure>,
+) -> Result<bool, Failure> {
+    let old = access.cib()?.into_root();
+    let mut new = old.clone();
+    work(&mut new)?;
+    access.apply_patch(&old, &new)
+}
+
+/// Returns the sections that scheduling depends on and that are missing. A complete CIB has all of
+/// them.
+#[doc(hidden)]
+pub fn hidden(cib: &Cib) -> Vec<&'static str> {
+    let all = ["crm_config", "nodes", "resources", "constraints"];
+    let there = |name: &&str| cib.section(name).is_some();
+    all.into_iter().filter(|name| !there(name)).collect()
+}
+
+/// A CIB in a file.
+#[derive(Debug)]
+pub struct File {
+    path: PathBuf,
+    user: String,
+    read: Option<Cib>,
+}
+
+impl File {
+    /// The file need not exist until it is read.
+    pub fn new(path: impl Into<PathBuf>) -> Self {
+        File {
+            path: path.into(),
+            user: String::new(),
+            read: None,
+        }
+    }
+
+    /// Acts as `user`, subject to the ACLs in the file.
+    #[must_use]
+    pub fn on_behalf_of(mut self, user: String) -> Self {
+        self.user = user;
+        self
+    }
+
+    fn is_pipe(&self) -> bool {
+        self.path.as_os_str() == "-"
+            || fs::metadata(&self.path)
+                .is_ok_and(|data| data.file_type().is_fifo() || data.file_type().is_char_device())
+    }
+
+    /// Returns the document without ACL filtering.
+    fn document(&mut self) -> Result<Cib, Failure> {
+        if let Some(cib) = &self.read {
+            return Ok(cib.clone());
+        }
+        let shown = self.path.display();
+        let read = if self.path.as_os_str() == "-" {
+            let mut bytes = Vec::new();
+            let most = Limits::CIB.bytes as u64 + 1;
+            let input = std::io::stdin().lock().take(most).read_to_end(&mut bytes);
+            input.map(|_| bytes)
+        } else {
+            fs::read(&self.path)
+        };
+        let bytes = read.map_err(|error| {
+            // Like Pacemaker's tools, treat a missing file as a cluster that cannot be found.
+            let exit = match error.kind() {
+                std::io::ErrorKind::NotFound => CrmExit::NO_SUCH,
+                _ => Failure::from(std::io::Error::from(error.kind())).exit,
+            };
+            Failure::new(
+                exit,
+                format!("failed to read the CIB file {shown}: {error}"),
+            )
+        })?;
+        let cib = Cib::parse(&bytes, &Limits::CIB)
+            .map_err(|error| Failure::new(CrmExit::DATA, format!("{shown}: {error}")))?;
+        self.read = Some(cib.clone());
+        Ok(cib)
+    }
+}
+
+impl Access for File {
+    fn cib(&mut self) -> Result<Cib, Failure> {
+        let cib = self.document()?;
+        if self.user.is_empty() {
+            return Ok(cib);
+        }
+        let mut query = Command::new(cib::Op::Query, cib::Target::Whole, None);
+        query.origin.user.clone_from(&self.user);
+        let seen = cib::query(&cib, &query)?;
+        Ok(seen.map_or(cib, Cib::new))
+    }
+
+    fn write(&mut self, mut command: Command) -> Result<Option<Element>, Failure> {
+        let cib = self.document()?;
+        if command.origin.user.is_empty() {
+            command.origin.user.clone_from(&self.user);
+        }
+        if self.is_pipe() {
+            return Err(Failure::new(
+                CrmExit::CANNOT_CREATE,
+                "cannot modify a CIB read from a pipe",
+            ));
+        }
+        let time_s = clock::wall_s();
+        // Quirk: in a file, replacing a section with identical content counts as an update. Clients
+        // compare the version numbers.
+        let part = matches!(command.target, cib::Target::Section(_));
+        let counts = part && command.op == cib::Op::Replace && !command.flags.dry_run;
+        let applied = cib::apply_to_file(&cib, &command.at(time_s));
+        let answer = applied.answer?;
+        let next = if applied.patch.is_some() {
+            applied.cib
+        } else if counts {
+            let mut root = cib.into_root();
+            let mut version = cib::Version::of(&root);
+            version.num_updates = version.num_updates.saturating_add(1);
+            version.write_to(&mut root);
+            Cib::new(root)
+        } else {
+            return Ok(answer);
+        };
+        store_in_place(&self.path, &write::pretty(next.root()))?;
+        self.read = Some(next);
+        Ok(answer)
+    }
+
+    fn ask(&mut self, _: AdminRequest) -> Result<AdminAnswer, Failure> {
+        Err(Failure::new(
+            CrmExit::DISCONNECTED,
+            "this operation requires a running cluster, not a CIB file",
+        )
+        .cure("unset CIB_file and run the command on a cluster node"))
+    }
+
+    fn live(&self) -> bool {
+        false
+    }
+
+    fn doubt(&self) -> Option<String> {
+        let theirs = self.read.as_ref()?.root().get("crm_feature_set")?;
+        text::compare_versions(theirs, FEATURE_SET).is_gt().then(|| {
+            format!(
+                "{} has feature set {theirs}, newer than our {FEATURE_SET}: nodes and resources are not read from it; upgrade \
+                 this machine first",
+                self.path.display()
+            )
+        })
+    }
+}
+
+/// Overwrites a file without changing its inode: pcs passes the name of a file that it holds open
+/// and reads the result from it. The new content is first written to a sibling file, so a complete
+/// copy always exists.
+fn store_in_place(path: &Path, text: &str) -> Result<(), Failure> {
+    let Ok(mut file) = fs::OpenOptions::new().write(true).open(path) else {
+        return store(path, text);
+    };
+    let beside = beside(path);
+    store(&beside, text)?;
+    let written = file
+        .write_all(text.as_bytes())
+        .and_then(|()| file.set_len(text.len() as u64))
+        .and_then(|()| file.sync_all());
+    match written {
+        // A leftover sibling file is readable only by this user.
+        Ok(()) => drop(fs::remove_file(&beside)),
+        Err(error) => {
+            return Err(Failure::new(
+                Failure::from(std::io::Error::from(error.kind())).exit,
+                format!("failed to write {}: {error}", path.display()),
+            )
+            .cure(format!("the new content is in {}", beside.display())));
+        }
+    }
+    Ok(())
+}
+
+fn folder(path: &Path) -> &Path {
+    let folder = path.parent().filter(|folder| *folder != Path::new(""));
+    folder.unwrap_or(Path::new("."))
+}
+
+/// Returns a unique path in the same directory.
+fn beside(path: &Path) -> PathBuf {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    path.with_file_name(format!(".{name}.{}", Uuid::new_v4()))
+}
+
+/// Replaces a file atomically and durably: readers see the complete old or new content, and the new
+/// content survives a power loss.
+#[doc(hidden)]
+pub fn store(path: &Path, text: &str) -> Result<(), Failure> {
+    let failed = |error: std::io::Error| {
+        let failure = Failure::from(error);
+        Failure::new(
+            failure.exit,
+            format!("failed to write {}: {failure}", path.display()),
+        )
+    };
+    let mode = fs::metadata(path).map_or(0o600, |data| data.permissions().mode() & 0o777);
+    let beside = beside(path);
+    let mut file = fs::OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(mode)
+        .open(&beside)
+        .map_err(failed)?;
+    let written = file
+        .write_all(text.as_bytes())
+        .and_then(|()| file.sync_all())
+        .and_then(|()| fs::rename(&beside, path))
+        .and_then(|()| match fs::File::open(folder(path)) {
+            Ok(folder) => folder.sync_all(),
+            // The directory may be writable but not readable, in which case it cannot be synced.
+            Err(_) => Ok(()),
+        });
+    written.map_err(|error| {
+        // Remove the partially written file.
+        let _ = fs::remove_file(&beside);
+        failed(error)
+    })
+}
+
+/// Connects to the local daemon.
+pub fn daemon() -> Box<dyn Access> {
+    Box::new(Daemon::new(Paths::from_env().socket))
+}
+
+/// Connects to the daemon at `socket`.
+#[doc(hidden)]
+pub fn at(socket: PathBuf) -> Box<dyn Access> {
+    Box::new(Daemon::new(socket))
+}
+
+/// Connects to the daemon at `socket`, impersonating a client of a multi-user process.
+#[doc(hidden)]
+pub fn on_behalf(socket: PathBuf, pass: Pass) -> Box<dyn Access> {
+    Box::new(Daemon {
+        pass: Some(pass),
+        ..Daemon::new(socket)
+    })
+}
+
+/// Response timeout; long enough for manual fencing.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// A daemon reached through its socket.
+#[derive(Debug)]
+struct Daemon {
+    socket: PathBuf,
+    client: Uuid,
+    writes: u64,
+    comment: String,
+    /// The impersonated user; `None` if the socket's peer credentials identify the caller.
+    pass: Option<Pass>,
+}
+
+impl Daemon {
+    fn new(socket: PathBuf) -> Self {
+        Self {
+            socket,
+            client: Uuid::new_v4(),
+            writes: 0,
+            comment: String::new(),
+            pass: None,
+        }
+    }
+
+    fn sent(&self, request: AdminRequest) -> AdminRequest {
+        match self.pass.clone() {
+            Some(pass) => Behalf { pass, request }.into(),
+            None => request,
+        }
+    }
+
+    fn call(&self, request: AdminRequest) -> Result<AdminAnswer, Failure> {
+        let answer = rpc::call_blocking(&self.socket, &self.sent(request), PATIENCE)
+            .map_err(|error| Failure::new(error.exit(), error.to_string()))?;
+        match answer {
+            AdminAnswer::Failed { exit, message } => Err(Failure::new(exit, message)),
+            answer => Ok(answer),
+        }
+    }
+
+    /// Sends a write. Writes are deduplicated by sequence number, so retrying after a lost response
+    /// is safe.
+    fn send(
+        &mut self,
+        request: impl Fn(Uuid, u64) -> AdminRequest,
+    ) -> Result<AdminAnswer, Failure> {
+        self.writes += 1;
+        let request = request(self.client, self.writes);
+        let mut left = 3;
+        loop {
+            match self.call(request.clone()) {
+                Err(failure) if failure.exit == CrmExit::INDETERMINATE && left > 0 => left -= 1,
+                answer => return answer,
+            }
+        }
+    }
+
+    fn commented(&self, command: Command) -> Command {
+        let mut command = command.at(clock::wall_s());
+        if self.pass.is_some() {
+            command.origin.client = "web".to_owned();
+        }
+        if command.origin.comment.is_empty() {
+            command.origin.comment.clone_from(&self.comment);
+        }
+        command
+    }
+}
+
+fn query() -> AdminRequest {
+    let command = Command::new(cib::Op::Query, cib::Target::Whole, None);
+    AdminRequest::Query {
+        local: false,
+        command: Box::new(command),
+    }
+}
+
+/// Parses the CIB in a daemon response.
+fn read(answer: AdminAnswer) -> Result<Cib, Failure> {
+    match answer {
+        AdminAnswer::Xml(text) => Cib::parse(&text, &Limits::STORED).map_err(|error| {
+            Failure::new(
+                CrmExit::PROTOCOL,
+                format!("failed to parse the CIB sent by the daemon: {error}"),
+            )
+        }),
+        AdminAnswer::Failed { exit, message } => Err(Failure::new(exit, message)),
+        other => Err(unexpected(&other)),
+    }
+}
+
+impl Access for Daemon {
+    fn cib(&mut self) -> Result<Cib, Failure> {
+        read(self.call(query())?)
+    }
+
+    fn whole(&mut self) -> Result<(Cib, Option<ClusterStatus>), Failure> {
+        let requests = [query(), AdminRequest::Status].map(|request| self.sent(request));
+        let answers = rpc::call_all_blocking(&self.socket, &requests, PATIENCE)
+            .map_err(|error| Failure::new(error.exit(), error.to_string()))?;
+        let [cib, status] = <[AdminAnswer; 2]>::try_from(answers)
+            .unwrap_or_else(|_| unreachable!("two requests yield two responses"));
+        let status = match status {
+            AdminAnswer::Status(status) => Some(*status),
+            // The CIB is still useful without a DC, or for a read-only user.
+            _ => None,
+        };
+        Ok((read(cib)?, status))
+    }
+
+    fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {
+        let command = Box::new(self.commented(command));
+        let answer = self.send(|client, seq| AdminRequest::Write {
+            client,
+            seq,
+            command: command.clone(),
+        })?;
+        match answer {
+            AdminAnswer::Written(answer) => match answer.outcome {
+                Outcome::Failed(error) => Err(error.into()),
+                Outcome::Refused { exit, message } => Err(Failure::new(exit, message)),
+                Outcome::Done(element) => Ok(element),
+                _ => Ok(None),
+            },
+            AdminAnswer::Xml(text) => crate::xml::parse(&text, &Limits::STORED)
+                .map(Some)
+                .map_err(|error| Failure::new(CrmExit::PROTOCOL, error.to_string())),
+            AdminAnswer::Done => Ok(None),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    fn try_out(&mut self, command: Command, within_s: u64) -> Result<(), Failure> {
+        let command = Box::new(self.commented(command));
+        let answer = self.send(|client, seq| AdminRequest::Try {
+            client,
+            seq,
+            command: command.clone(),
+            within_s,
+        })?;
+        match answer {
+            AdminAnswer::Written(answer) => match answer.outcome {
+                Outcome::Failed(error) => Err(error.into()),
+                Outcome::Refused { exit, message } => Err(Failure::new(exit, message)),
+                _ => Ok(()),
+            },
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    fn comment_on(&mut self, text: &str) {
+        text.clone_into(&mut self.comment);
+    }
+
+    fn ask(&mut self, request: AdminRequest) -> Result<AdminAnswer, Failure> {
+        self.call(request)
+    }
+
+    fn live(&self) -> bool {
+        true
+    }
+}
+
+/// Sends a typed request to the daemon and decodes the matching response.
+#[doc(hidden)]
+pub fn question<Q: Question<AdminRequest>>(
+    access: &mut dyn Access,
+    question: Q,
+) -> Result<Q::Answer, Failure> {
+    match access.ask(question.request())? {
+        AdminAnswer::Json(value) => serde_json::from_value(value)
+            .map_err(|error| Failure::new(CrmExit::PROTOCOL, error.to_string())),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Returns the error for a response that does not match the request.
+#[doc(hidden)]
+pub fn unexpected(answer: &AdminAnswer) -> Failure {
+    match answer {
+        AdminAnswer::Failed { exit, message } => Failure::new(*exit, message.clone()),
+        _ => Failure::new(CrmExit::PROTOCOL, "unexpected response from the daemon").cure(
+            "the daemon and the tool have different versions; install the same version for both",
+        ),
+    }
+}
+
+/// Opens the local cluster, or the CIB file named by the environment.
+#[doc(hidden)]
+pub fn reach(file: Option<&str>) -> Box<dyn Access> {
+    let named = file
+        .map(OsString::from)
+        .or_else(|| std::env::var_os("CIB_file"));
+    match named.filter(|file| !file.is_empty()) {
+        Some(file) => in_file(file.into()),
+        None => match active_shadow() {
+            Some(name) => in_file(shadow_file(&name)),
+            None => daemon(),
+        },
+    }
+}
+
+/// Resolves a CIB argument to the shadow CIB of that name (`crm cib new`). `None` means it is a
+/// file name.
+#[doc(hidden)]
+pub fn copy_named(word: &str) -> Option<PathBuf> {
+    let file = shadow_file(OsStr::new(word));
+    (!word.contains('/') && !word.is_empty() && file.exists()).then_some(file)
+}
+
+/// Bypasses the active shadow CIB: opens the CIB file named by the environment, or the daemon.
+#[doc(hidden)]
+pub fn behind_shadow() -> Box<dyn Access> {
+    match std::env::var_os("CIB_file").filter(|file| !file.is_empty()) {
+        Some(file) => in_file(file.into()),
+        None => daemon(),
+    }
+}
+
+/// Opens a CIB file. No daemon identifies the caller, so the user is taken from the environment, if
+/// set.
+fn in_file(file: PathBuf) -> Box<dyn Access> {
+    let user = std::env::var("CIB_user").unwrap_or_default();
+    Box::new(File::new(file).on_behalf_of(user))
+}
+
+/// Returns the name of the active shadow CIB.
+#[doc(hidden)]
+pub fn active_shadow() -> Option<OsString> {
+    std::env::var_os("CIB_shadow").filter(|name| !name.is_empty())
+}
+
+/// Returns the path of a shadow CIB.
+#[doc(hidden)]
+pub fn shadow_file(name: &OsStr) -> PathBuf {
+    let folder = std::env::var_os("CIB_shadow_dir").filter(|folder| !folder.is_empty());
+    let folder = folder.unwrap_or_else(|| "/var/lib/pacemaker/cib".into());
+    let mut file = OsString::from("shadow.");
+    file.push(name);
+    Path::new(&folder).join(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A mock cluster in which the user sees this CIB.
+    struct Seen(&'static str);
+
+    impl Access for Seen {
+        fn cib(&mut self) -> Result<Cib, Failure> {
+            Ok(Cib::parse(self.0, &Limits::CIB).expect("a CIB"))
+        }
+
+        fn write(&mut self, _: Command) -> Result<Option<Element>, Failure> {
+            unreachable!("nothing is written")
+        }
+
+        fn ask(&mut self, _: AdminRequest) -> Result<AdminAnswer, Failure> {
+            unreachable!("nothing is asked")
+        }
+
+        fn live(&self) -> bool {
+            true
+        }
+    }
+
+    #[test]
+    fn rejects_partial_cib_as_policy_input() {
+        let whole = "<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration></cib>";
+        assert!(Seen(whole).deciding().is_ok());
+        let part = "<cib><configuration><nodes/><resources/></configuration></cib>";
+        let failure = Seen(part).deciding().expect_err("a part");
+        assert_eq!(failure.exit, CrmExit::INSUFFICIENT_PRIV);
+        let named = failure.message.contains("(crm_config, constraints)");
+        assert!(named, "{}", failure.message);
+    }
+
+    #[test]
+    fn in_place_write_is_visible_through_open_handle() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("cib.xml");
+        let long = format!("<cib>{}</cib>", " ".repeat(100));
+        store_in_place(&path, &long).expect("a new file");
+        let mut held = fs::File::open(&path).expect("it is there");
+        store_in_place(&path, "<cib/>").expect("it can be written");
+        let mut text = String::new();
+        held.read_to_string(&mut text).expect("it can be read");
+        assert_eq!(text, "<cib/>");
+        let entries = fs::read_dir(folder.path()).expect("a folder").count();
+        assert_eq!(entries, 1, "nothing is left beside it");
+    }
+}

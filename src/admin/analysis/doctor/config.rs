@@ -1,0 +1,404 @@
+//! Checks based on the CIB alone: disabled safety features, leftover constraints and single points
+//! of failure.
+
+use super::{Finding, Patient, Severity};
+use crate::{
+    analysis::{forecast, quorum::Votes, validate},
+    cib::config::moves::Move,
+    policy::{
+        DateVerdict,
+        facts::{Kind, NodeKind, options::QuorumPolicy},
+        judge_date,
+    },
+    show,
+    terms::{DateTime, Score, Verb},
+    xml::Element,
+};
+
+/// Returns all findings of this module.
+pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
+    let mut found = safety(patient);
+    found.extend(left_behind(patient));
+    found.extend(misspelt(patient));
+    found.extend(monitors(patient));
+    found.extend(failures(patient));
+    found.extend(failover(patient));
+    found.extend(single_failures(patient));
+    found
+}
+
+/// Returns the names of the cluster nodes, excluding remote and guest nodes.
+pub(super) fn nodes(patient: &Patient<'_>) -> Vec<String> {
+    let facts = patient.facts;
+    let own = facts
+        .node_order
+        .iter()
+        .filter(|node| facts.node_kind(**node) == NodeKind::Cluster);
+    own.map(|node| facts.nodes[*node].name.to_string())
+        .collect()
+}
+
+fn safety(patient: &Patient<'_>) -> Vec<Finding> {
+    let options = &patient.facts.options;
+    let mut found = Vec::new();
+    let several = nodes(patient).len() > 1;
+    let protections = show::protections(patient.cib, patient.facts);
+    let by_watchdogs = protections.iter().all(|it| it.by == "watchdog");
+    if several && !options.fencing_enabled && !by_watchdogs {
+        found.push(Finding {
+            severity: Severity::Warning,
+            kind: "no-fencing",
+            object: "stonith-enabled".into(),
+            what: "fencing is disabled".into(),
+            why: "A hung node cannot be proven dead: recovery waits for its run lease to expire, \
+                 and shared data is not protected.",
+            command: "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true".into(),
+        });
+        found.extend(survivors(patient));
+    } else if several && !patient.facts.fence_device_known {
+        found.push(Finding {
+            severity: Severity::Danger,
+            kind: "no-fence-device",
+            object: "stonith-enabled".into(),
+            what: "fencing is on, but there is no fence device".into(),
+            why: "No resources are started or recovered.",
+            command: "crm configure primitive fence1 stonith:AGENT params ...".into(),
+        });
+    } else if several && options.fencing_enabled {
+        let bare = protections.iter().filter(|it| it.by == "nothing");
+        let bare = bare.filter(|it| super::sbd::in_vain(patient, &it.node).is_none());
+        found.extend(bare.map(|it| Finding {
+            severity: Severity::Danger,
+            kind: "not-fenced",
+            object: it.node.clone(),
+            what: format!(
+                "{} can't be fenced: {}",
+                it.node,
+                it.text.trim_start_matches("nothing: ")
+            ),
+            why: "If it fails, its resources are not recovered until an operator confirms that it \
+                 is down.",
+            command: format!(
+                "crm configure edit DEVICE      (params pcmk_host_list: add {})",
+                it.node
+            ),
+        }));
+    }
+    if several && options.no_quorum_policy == QuorumPolicy::Ignore {
+        found.push(Finding {
+            severity: Severity::Danger,
+            kind: "quorum-ignored",
+            object: "no-quorum-policy".into(),
+            what: "no-quorum-policy=ignore".into(),
+            why: "After a network partition both sides run the same resources, unless fencing \
+                 stops one side.",
+            command: "crm configure property no-quorum-policy=stop".into(),
+        });
+    }
+    if several && !options.enable_startup_probes {
+        found.push(Finding {
+            severity: Severity::Warning,
+            kind: "not-probed",
+            object: "enable-startup-probes".into(),
+            what: "enable-startup-probes=false".into(),
+            why: "A resource started outside the cluster on a new node is not detected, and is \
+                 started a second time elsewhere.",
+            command: "crm configure property enable-startup-probes=true".into(),
+        });
+    }
+    if options.maintenance_mode {
+        found.push(Finding {
+            severity: Severity::Warning,
+            kind: "maintenance-mode",
+            object: "maintenance-mode".into(),
+            what: "the whole cluster is in maintenance".into(),
+            why: "Nothing is monitored or recovered.",
+            command: "crm configure property maintenance-mode=false".into(),
+        });
+    }
+    let forgotten = patient.facts.rscs.iter().filter(|rsc| {
+        // Nodes in maintenance and blocking failures are reported separately.
+        let mut on = rsc.active.iter();
+        let with_node = on.any(|node| patient.facts.nodes[*node].maintenance);
+        let alone = !rsc.flags.managed && !rsc.flags.blocked && !with_node;
+        rsc.is_primitive() && !rsc.flags.removed && alone && !options.maintenance_mode
+    });
+    for rsc in forgotten {
+        found.push(Finding {
+            severity: Severity::Note,
+            kind: "unmanaged",
+            object: rsc.id.to_string(),
+            what: format!("{} is not managed", rsc.id),
+            why: "The cluster neither recovers nor moves it.",
+            command: match rsc.flags.maintenance {
+                true => format!("crm resource maintenance {} off", rsc.xml_id),
+                false => format!("crm resource manage {}", rsc.xml_id),
+            },
+        });
+    }
+    for node in patient.facts.nodes.iter() {
+        if node.online && (node.standby || node.maintenance) {
+            let (what, end) = if node.standby {
+                ("standby", "online")
+            } else {
+                ("maintenance", "ready")
+            };
+            found.push(Finding {
+                severity: Severity::Note,
+                kind: "node-out-of-use",
+                object: node.name.to_string(),
+                what: format!("{} is in {what}", node.name),
+                why: "It cannot take over resources when another node fails.",
+                command: format!("crm node {end} {}", node.name),
+            });
+        }
+    }
+    found
+}
+
+/// Reports resources that cannot be killed. An isolated node kills what it cannot stop in time;
+/// these would keep running alongside the recovered instance.
+fn survivors(patient: &Patient<'_>) -> Vec<Finding> {
+    let primitives = patient.facts.rscs.iter().filter(|rsc| rsc.is_primitive());
+    let outlives = primitives.filter(|rsc| {
+        let agent = super::agent(rsc).unwrap_or_default();
+        let kind = agent.rsplit(':').next().unwrap_or_default();
+        crate::node::stop_rules::NEVER_CONTAINED.contains(&kind) && !rsc.flags.removed
+    });
+    outlives
+        .map(|rsc| Finding {
+            severity: Severity::Danger,
+            kind: "outlives-its-node",
+            object: rsc.id.to_string(),
+            what: format!("{} can't be killed, and fencing is disabled", rsc.id),
+            why: "If an isolated node cannot stop it in time, it keeps running while another node \
+                 uses the same data.",
+            command: "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true".into(),
+        })
+        .collect()
+}
+
+/// Reports expired constraints and permanent ones left by `move` or `ban`.
+fn left_behind(patient: &Patient<'_>) -> Vec<Finding> {
+    let root = patient.cib.root();
+    let moves = Move::all(root, patient.now_s);
+    let mut found: Vec<Finding> = moves
+        .iter()
+        .filter(|it| it.until_s.is_none())
+        .map(|it| Finding {
+            severity: Severity::Warning,
+            kind: "move-left-behind",
+            object: it.id.clone(),
+            what: format!(
+                "{} is {} {} by {}, permanently",
+                it.rsc,
+                if it.ban { "banned from" } else { "pinned to" },
+                it.node.as_deref().unwrap_or("some nodes"),
+                it.id
+            ),
+            why: "Left by a move or ban: the resource does not fail over as configured.",
+            command: format!("crm resource clear {}", it.rsc),
+        })
+        .collect();
+    let now = DateTime::from_epoch(patient.now_s);
+    let constraints = root.descend(&["configuration", "constraints"]);
+    for constraint in constraints.into_iter().flat_map(Element::children) {
+        let Some(id) = constraint.id() else { continue };
+        if is_over(constraint, now) {
+            let ours = moves.iter().find(|it| it.id == id);
+            found.push(Finding {
+                severity: Severity::Note,
+                kind: "expired",
+                object: id.to_owned(),
+                what: format!("the constraint {id} has expired"),
+                why: "It no longer has any effect and clutters the configuration.",
+                command: match ours {
+                    Some(it) => format!("crm resource clear {}", it.rsc),
+                    None => format!("crm configure delete {id}"),
+                },
+            });
+        }
+    }
+    found
+}
+
+/// Whether the rule has expired permanently. A `date_spec` recurs, and an `or` rule stays live
+/// while any condition does.
+fn is_over(part: &Element, now: DateTime) -> bool {
+    const PARTS: [&str; 5] = [
+        "rule",
+        "expression",
+        "date_expression",
+        "rsc_expression",
+        "op_expression",
+    ];
+    let inner = part.children().filter(|it| PARTS.contains(&it.tag()));
+    let over: Vec<bool> = inner.map(|it| is_over(it, now)).collect();
+    match part.tag() {
+        "date_expression" => {
+            let returns = part.get("operation") == Some("date_spec");
+            !returns && judge_date(part, now).0 == DateVerdict::Expired
+        }
+        "rule" if part.get("boolean-op") != Some("or") => over.contains(&true),
+        _ => !over.is_empty() && !over.contains(&false),
+    }
+}
+
+/// Reports misspelt names, which the cluster ignores.
+fn misspelt(patient: &Patient<'_>) -> Vec<Finding> {
+    let configuration = patient.cib.configuration().into_iter();
+    let names = configuration.flat_map(|it| validate::misspelt(it, &|_| true));
+    names
+        .map(|it| Finding {
+            severity: Severity::Warning,
+            kind: "misspelt",
+            what: format!("{}: {}", it.object, it.text),
+            why: "The cluster ignores this name.",
+            command: format!("crm configure edit {}", it.object),
+            object: it.object,
+        })
+        .collect()
+}
+
+/// Reports resources without a recurring monitor.
+fn monitors(patient: &Patient<'_>) -> Vec<Finding> {
+    let mut seen = Vec::new();
+    let mut found = Vec::new();
+    for rsc in patient.facts.rscs.iter() {
+        let watched = rsc
+            .ops
+            .iter()
+            .any(|op| op.name == Verb::Monitor && op.interval_ms > 0 && op.enabled);
+        let counts = rsc.is_primitive()
+            && !rsc.flags.removed
+            && !rsc.flags.internal
+            && !rsc.flags.connection;
+        if !counts || watched || seen.contains(&rsc.xml_id) {
+            continue;
+        }
+        seen.push(rsc.xml_id.clone());
+        let id = &rsc.xml_id;
+        found.push(Finding {
+            severity: Severity::Warning,
+            kind: "no-monitor",
+            object: id.to_string(),
+            what: format!("{id} has no monitor"),
+            why: "A failure on a healthy node is not detected.",
+            command: format!(
+                "crm configure edit {id}      (add: op monitor interval=10s timeout=20s)"
+            ),
+        });
+    }
+    found
+}
+
+/// Reports failures that have not been cleaned up.
+fn failures(patient: &Patient<'_>) -> Vec<Finding> {
+    let facts = patient.facts;
+    let mut found: Vec<Finding> = Vec::new();
+    for failed in &facts.failed_ops {
+        let rsc = &facts.rscs[failed.rsc].xml_id;
+        let node = facts.nodes[failed.node].name.as_str();
+        let command = format!("crm resource cleanup {rsc} {node}");
+        if found.iter().any(|it| it.command == command) {
+            continue;
+        }
+        found.push(Finding {
+            severity: Severity::Note,
+            kind: "failure-left",
+            object: rsc.to_string(),
+            what: format!("a failure of {rsc} on {node} has not been cleaned up"),
+            why: "It counts towards migration-threshold, and a failed start bans the resource from \
+                 that node.",
+            command,
+        });
+    }
+    found
+}
+
+/// Reports resources whose recorded history shows them running on only one node.
+fn failover(patient: &Patient<'_>) -> Vec<Finding> {
+    let facts = patient.facts;
+    let all = nodes(patient);
+    if all.len() < 2 {
+        return Vec::new();
+    }
+    let mut found = Vec::new();
+    for rsc in facts.rscs.indexes() {
+        let it = &facts.rscs[rsc];
+        let alone = it.is_primitive()
+            && !it.flags.removed
+            && !it.flags.fence_device
+            && !matches!(
+                facts.rscs[facts.top_of(rsc)].kind,
+                Kind::Clone(_) | Kind::Bundle(_)
+            );
+        let [node] = it.active.as_slice() else {
+            continue;
+        };
+        if !alone {
+            continue;
+        }
+        let elsewhere = facts.history.iter().any(|entry| {
+            let ran = entry.recorded.ops.iter().any(|op| {
+                let started = matches!(
+                    op.task,
+                    Verb::Start | Verb::Stop | Verb::Promote | Verb::MigrateFrom
+                );
+                started || (op.interval_ms > 0 && op.rc == Some(0))
+            });
+            entry.rsc == Some(rsc) && entry.node != *node && ran
+        });
+        let may = it
+            .allowed
+            .iter()
+            .filter(|(_, entry)| entry.score > Score::MINUS_INFINITY);
+        if !elsewhere && may.count() > 1 {
+            let here = &facts.nodes[*node].name;
+            found.push(Finding {
+                severity: Severity::Note,
+                kind: "never-failed-over",
+                object: it.id.to_string(),
+                what: format!("{} is not known to have run anywhere but on {here}", it.id),
+                why: "Failover to another node is untested.",
+                command: format!("crm drill --node {here}      (and then: --really)"),
+            });
+        }
+    }
+    found
+}
+
+/// Reports services that would be lost if a single node failed.
+fn single_failures(patient: &Patient<'_>) -> Vec<Finding> {
+    let facts = patient.facts;
+    let votes = Votes::of(patient.cluster, facts);
+    let all = nodes(patient);
+    if all.len() < 2 {
+        return Vec::new();
+    }
+    let input = crate::clock::input_at(patient.now_s);
+    let mut found = Vec::new();
+    for node in all {
+        let lost = vec![node.clone()];
+        let failure = forecast::Failure {
+            quorate: votes.quorate(&lost),
+            name: node.clone(),
+            nodes: lost,
+        };
+        let Ok(verdict) = forecast::drill(patient.cib.root(), &failure, &input) else {
+            continue;
+        };
+        let lost: Vec<&str> = verdict.lost().collect();
+        if !lost.is_empty() {
+            found.push(Finding {
+                severity: Severity::Danger,
+                kind: "single-point",
+                object: node.clone(),
+                what: format!("without {node}, {} would be lost", lost.join(", ")),
+                why: "Single point of failure.",
+                command: format!("crm drill --node {node}"),
+            });
+        }
+    }
+    found
+}

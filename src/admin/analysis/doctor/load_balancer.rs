@@ -1,0 +1,197 @@
+//! Checks of virtual servers and VRRP speakers, based on their configuration and reported status.
+//! // spec keepalived §9.6
+
+use std::collections::BTreeMap;
+
+use super::{Finding, Patient, Severity};
+use crate::{
+    balance::config::{self, Check, Probe},
+    policy::{RscIdx, facts::Facts},
+    show::virtual_server::{ago, is_speaker, is_virtual_server, pictures, stories},
+    terms::span,
+    vrrp::status::Story,
+};
+
+/// Seconds without adverts after which a speaker may be the only router left.
+const ALONE_S: i64 = 86_400;
+
+/// Returns all findings of this module.
+pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
+    let facts = patient.facts;
+    let mut found = Vec::new();
+    let mut seen = Vec::new();
+    for rsc in facts.rscs.indexes() {
+        let it = &facts.rscs[rsc];
+        // Report a clone once, not per instance.
+        if it.flags.removed || seen.contains(&&it.xml_id) {
+            continue;
+        }
+        if is_virtual_server(it) {
+            found.extend(slow(facts, rsc));
+            found.extend(unfit(facts, it.xml_id.as_str()));
+        } else if is_speaker(it) {
+            let id = it.xml_id.as_str();
+            let all = stories(facts, id).into_iter();
+            found.extend(all.flat_map(|(_, story)| speaker(id, &story, patient.now_s)));
+        } else {
+            continue;
+        }
+        seen.push(&it.xml_id);
+    }
+    found
+}
+
+/// Reports health checks whose timeout exceeds their interval.
+fn slow(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
+    let id = facts.rscs[rsc].xml_id.as_str();
+    let params = facts.params(rsc, None);
+    let service = config::read(params.get("address")?, params.get("config")?).ok()?;
+    let checks = service.servers.iter().flat_map(|real| &real.checks);
+    let slow = checks.filter(|check| waits_ms(check) > check.times.pause_ms);
+    let worst = slow.max_by_key(|check| waits_ms(check))?;
+    let (waits, pause) = (waits_ms(worst), worst.times.pause_ms);
+    let word = match worst.probe {
+        Probe::Program(_) => "misc_timeout",
+        _ => "connect_timeout",
+    };
+    Some(Finding {
+        severity: Severity::Note,
+        kind: "slow-check",
+        object: id.to_owned(),
+        what: format!(
+            "{id}: {} waits up to {} for an answer, and its delay_loop is {}",
+            worst.probe,
+            span::readable(waits),
+            span::readable(pause)
+        ),
+        why: "A hung server is removed only after that timeout, not after delay_loop.",
+        command: format!("crm configure edit {id}      (in config: a shorter {word})"),
+    })
+}
+
+fn waits_ms(check: &Check) -> u64 {
+    match &check.probe {
+        Probe::Tcp(target)
+        | Probe::Http(target, _)
+        | Probe::Smtp(target, _)
+        | Probe::Dns(target, _)
+        | Probe::Udp(target, _)
+        | Probe::Ping(target) => target.timeout_ms,
+        Probe::Program(script) => script.timeout_ms,
+        Probe::File(_) => 0,
+    }
+}
+
+/// Reports nodes that cannot apply the configuration as written, grouped by problem.
+fn unfit(facts: &Facts, id: &str) -> Vec<Finding> {
+    let mut found = Vec::new();
+    let mut off: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut lacks: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (node, picture) in pictures(facts, id) {
+        let name = facts.nodes[node].name.to_string();
+        found.extend(picture.rival.iter().map(|mac| Finding {
+            severity: Severity::Danger,
+            kind: "answers-arp",
+            object: id.to_owned(),
+            what: format!("{mac} answers ARP requests for the address of {id}, which is active on {name}"),
+            why: "With lvs_method DR the real servers also hold the address and must not answer \
+                 ARP for it, or clients bypass the director.",
+            command: "sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2      (on the real server with that MAC)".into(),
+        }));
+        for lack in picture.lacks {
+            let text = format!("{}: {lack}", picture.plane);
+            lacks.entry(text).or_default().push(name.clone());
+        }
+        if let Some(switch) = picture.off {
+            off.entry(switch).or_default().push(name);
+        }
+    }
+    found.extend(off.into_iter().map(|(switch, names)| {
+        let names = names.join(", ");
+        Finding {
+            severity: Severity::Danger,
+            kind: "not-forwarded",
+            object: id.to_owned(),
+            what: format!("{id} cannot forward packets on {names}: {switch} is 0"),
+            why: "lvs_method NAT requires IP forwarding to be enabled in the kernel.",
+            command: format!(
+                "echo {switch}=1 > /etc/sysctl.d/50-{id}.conf; sysctl --system      (on {names})"
+            ),
+        }
+    }));
+    found.extend(lacks.into_iter().map(|(lack, names)| Finding {
+        severity: Severity::Note,
+        kind: "plane",
+        object: id.to_owned(),
+        what: format!("{id} on {}, using {lack}", names.join(", ")),
+        why: "Connections are not balanced as configured.",
+        command: format!("crm configure edit {id}"),
+    }));
+    found
+}
+
+/// Reports problems with the adverts that a VRRP speaker receives or misses.
+fn speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
+    let finding = |severity, kind, what: String, why, command: String| Finding {
+        severity,
+        kind,
+        object: id.to_owned(),
+        what,
+        why,
+        command,
+    };
+    let mut found = Vec::new();
+    if let Some(refused) = &story.refused {
+        let command = match &refused.cure {
+            Some((name, value)) => format!("crm resource param {id} set {name} {value}"),
+            None => format!("crm configure edit {id}"),
+        };
+        let what = format!(
+            "{id} drops the adverts of {}: {}",
+            refused.from, refused.why
+        );
+        let why =
+            "Both routers may claim the addresses, because neither accepts the other's adverts.";
+        found.push(finding(
+            Severity::Danger,
+            "adverts-dropped",
+            what,
+            why,
+            command,
+        ));
+    }
+    if let Some(from) = story.master
+        && story.master_priority == Some(story.priority)
+    {
+        let priority = story.priority;
+        let other = if priority < 254 {
+            priority + 1
+        } else {
+            priority - 1
+        };
+        found.push(finding(
+            Severity::Warning,
+            "equal-priorities",
+            format!("{id} and {from} have the same priority, {priority}"),
+            "After both restart, their IP addresses decide which becomes master.",
+            format!("crm resource param {id} set priority {other}"),
+        ));
+    }
+    let quiet_s = story.quiet_since_s.map_or(0, |since_s| now_s - since_s);
+    if quiet_s >= ALONE_S {
+        found.push(finding(
+            Severity::Note,
+            "no-outsiders",
+            format!(
+                "{id} has received no advert from another router for {}",
+                ago(quiet_s)
+            ),
+            "Backup routers send no adverts, so this may be normal. If no external router shares \
+             the addresses any more, IPaddr2 gives stronger guarantees.",
+            "crm configure primitive ID ocf:systole:IPaddr2 params ip=ADDRESS      (as a \
+             replacement)"
+                .into(),
+        ));
+    }
+    found
+}

@@ -1,0 +1,99 @@
+//! Health checks for `crm doctor`: latent problems that cause no failure yet.
+//!
+//! Inputs: the CIB, the daemon's view of members and network paths, and a report from each node.
+//! Outputs: findings, each with its consequence and a command that fixes it.
+//! Side effects: none; pure.
+
+mod config;
+mod load_balancer;
+mod nodes;
+mod sbd;
+mod stop_budgets;
+mod watchdog;
+
+use crate::{
+    cib::Cib,
+    policy::facts::{Facts, Rsc},
+    rpc::{CheckupRequest, ClusterStatus, NodeReport},
+};
+
+/// Severity of a finding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Can cause a service outage.
+    Danger,
+    /// Likely to cause unexpected behaviour.
+    Warning,
+    /// Informational.
+    Note,
+}
+
+/// A problem found by a check.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Finding {
+    /// Severity of the problem.
+    pub severity: Severity,
+    /// Machine-readable identifier of the check.
+    pub kind: &'static str,
+    /// The affected resource, node or option.
+    pub object: String,
+    /// Description of the problem.
+    pub what: String,
+    /// Consequence of the problem.
+    pub why: &'static str,
+    /// Suggested command.
+    pub command: String,
+}
+
+/// Input to the checks.
+pub struct Patient<'a> {
+    /// The CIB to check.
+    pub cib: &'a Cib,
+    /// The policy engine's view of that CIB.
+    pub facts: &'a Facts,
+    /// Cluster status; `None` when working on a file.
+    pub cluster: Option<&'a ClusterStatus>,
+    /// Node reports; empty when working on a file.
+    pub nodes: &'a [NodeReport],
+    /// Current time, in seconds since the epoch.
+    pub now_s: i64,
+}
+
+/// Runs all checks and returns the findings, most severe first.
+pub fn examine(patient: &Patient<'_>) -> Vec<Finding> {
+    let mut found = config::findings(patient);
+    found.extend(watchdog::findings(patient));
+    found.extend(stop_budgets::findings(patient));
+    found.extend(nodes::findings(patient));
+    found.extend(sbd::findings(patient));
+    found.extend(load_balancer::findings(patient));
+    found.sort_by_key(|it| it.severity);
+    found
+}
+
+/// Builds the request sent to each node, listing the agents and host names to check.
+pub fn request(facts: &Facts, cluster: &ClusterStatus) -> CheckupRequest {
+    let agents = facts.rscs.iter().filter(|rsc| rsc.is_primitive());
+    let mut agents: Vec<String> = agents.filter_map(agent).collect();
+    agents.sort();
+    agents.dedup();
+    let names = cluster.members.iter().map(|it| it.name.to_string());
+    CheckupRequest {
+        agents,
+        names: names.collect(),
+        cib: true,
+    }
+}
+
+/// Returns the name of a primitive's agent, if the agent is a file.
+fn agent(rsc: &Rsc) -> Option<String> {
+    let it = &rsc.agent;
+    match (&*it.class, &it.provider) {
+        ("ocf", Some(provider)) => Some(format!("ocf:{provider}:{}", it.kind)),
+        ("stonith" | "lsb", _) => Some(format!("{}:{}", it.class, it.kind)),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests;

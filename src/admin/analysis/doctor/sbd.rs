@@ -1,0 +1,82 @@
+//! Checks that nodes fenced through SBD actually monitor their slot.
+
+use super::{Finding, Patient, Severity};
+use crate::{coordinator, fencer, rpc::NodeReport, show};
+
+pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
+    let mut found = unread(patient);
+    found.extend(patient.nodes.iter().filter_map(left_behind));
+    found
+}
+
+/// Returns the SBD fence device for `node` if the node does not monitor its slot. Fencing with that
+/// device would be rejected.
+pub(super) fn in_vain(patient: &Patient<'_>, node: &str) -> Option<String> {
+    let states = patient.cib.status().into_iter();
+    let mut states = states.flat_map(|status| status.children_named("node_state"));
+    let state = states.find(|state| state.get("uname") == Some(node));
+    let obeys = state
+        .and_then(coordinator::obeyed)
+        .is_some_and(|(_, disks)| !disks.is_empty());
+    let mut devices = show::fence_devices(patient.facts).into_iter();
+    let device = devices.find(|it| it.agent == fencer::SBD_AGENT && it.may_fence(node))?;
+    (!obeys).then_some(device.id)
+}
+
+fn unread(patient: &Patient<'_>) -> Vec<Finding> {
+    let nodes = super::config::nodes(patient).into_iter();
+    nodes.filter_map(|node| unread_by(patient, node)).collect()
+}
+
+fn unread_by(patient: &Patient<'_>, node: String) -> Option<Finding> {
+    let report = patient.nodes.iter().find(|report| report.name == node);
+    let why = report.and_then(|report| report.disks_unread.clone());
+    let Some(device) = in_vain(patient, &node) else {
+        return why.map(|why| Finding {
+            severity: Severity::Warning,
+            kind: "disk-not-read",
+            what: format!("{node} does not monitor its SBD slot: {why}"),
+            object: node,
+            why: "Its systole.toml lists shared disks, but a poison pill written there would not \
+                 fence it.",
+            command: String::new(),
+        });
+    };
+    let command = match why.is_some() {
+        true => String::new(),
+        false => format!(
+            "systemctl restart systole      (on {node}, with [watchdog] device = \"/dev/watchdog\" and [sbd] devices = \
+             [\"...\"] in its systole.toml)"
+        ),
+    };
+    let why = why
+        .unwrap_or_else(|| "its systole.toml lists no disk, or it has not reported one yet".into());
+    Some(Finding {
+        severity: Severity::Danger,
+        kind: "disk-not-read",
+        what: format!("{device} can't fence {node}, which does not monitor its SBD slot: {why}"),
+        object: node,
+        why: "A poison pill on an unmonitored disk has no effect: fencing is rejected, and the \
+             node's resources are not recovered.",
+        command,
+    })
+}
+
+/// Reports disks that are configured only for Debian's `sbd`.
+fn left_behind(report: &NodeReport) -> Option<Finding> {
+    let lines = report.sbd_defaults.as_ref()?;
+    let node = &report.name;
+    Some(Finding {
+        severity: Severity::Warning,
+        kind: "sbd-defaults",
+        object: node.clone(),
+        what: format!(
+            "/etc/default/sbd or /etc/sysconfig/sbd on {node} names disks, and its systole.toml does not"
+        ),
+        why: "Systole monitors the slot itself, and only on disks listed in systole.toml; the \
+             watchdog can't be shared with the sbd daemon.",
+        command: format!(
+            "systemctl disable --now sbd      (on {node}; then in its systole.toml: {lines})"
+        ),
+    })
+}

@@ -1,0 +1,28 @@
+//! Reports services whose failover is delayed by a long stop budget.
+
+use super::{Finding, Patient, Severity};
+use crate::analysis::takeover::{self, Wait};
+use crate::terms::span::readable;
+
+/// Approximate failover delay with a watchdog that has a typical timeout.
+const WITH_WATCHDOG_MS: u64 = 15_000;
+
+pub(super) fn findings(patient: &Patient<'_>) -> Vec<Finding> {
+    let nodes = super::config::nodes(patient);
+    if nodes.len() < 2 {
+        return Vec::new();
+    }
+    let waits = takeover::waits(patient.cib, patient.facts, patient.cluster, &nodes);
+    let slow = |(resource, wait): (String, Wait)| match wait {
+        Wait::Budget(ms) if ms > WITH_WATCHDOG_MS => Some(Finding {
+            severity: Severity::Note,
+            kind: "slow-failover",
+            what: format!("{resource} fails over only after {}", readable(ms)),
+            object: resource,
+            why: "It cannot be killed, so recovery waits for its stop timeouts and those of its dependents. A watchdog or a fence device would shorten that.",
+            command: "crm drill --all-single-failures      (shows the time of each service)".into(),
+        }),
+        _ => None,
+    };
+    waits.into_iter().filter_map(slow).collect()
+}

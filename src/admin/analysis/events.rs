@@ -1,0 +1,209 @@
+//! Event timeline built from the cluster's own records: configuration changes, fencing and resource
+//! operations.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    access::Access,
+    failure::Failure,
+    fencer::{Action, Record, State},
+    ops::{cluster::cluster_status, config_history::entries},
+    raft::HistoryEntry,
+    rpc::AdminRequest,
+    show::{Fencing, changes::told},
+    terms::{ExecStatus, OcfExit, TransitionKey},
+    xml::Element,
+};
+
+/// Maximum number of configuration changes to request.
+const CHANGES: usize = 500;
+
+/// A timeline entry. Events are sorted by their fields in declaration order.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Event {
+    /// Unix time in seconds.
+    pub time_s: i64,
+    /// Sorts a change before the transition it causes, and a transition before its actions.
+    pub kind: Kind,
+    /// Sequence number that orders a node's events within one second.
+    pub number: i64,
+    /// Description of the event.
+    pub text: String,
+    /// Nodes and resources involved.
+    pub about: Vec<String>,
+    /// Whether the event is a failure.
+    pub failed: bool,
+    /// Whether the event is a monitor or probe with the expected result.
+    pub routine: bool,
+    /// Execution time of the agent, if known.
+    pub took_ms: Option<u64>,
+}
+
+/// The type of an event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// A configuration change.
+    Change,
+    /// The coordinator started a transition.
+    Transition,
+    /// A fencing operation.
+    Fencing,
+    /// A resource operation.
+    Operation,
+}
+
+impl Kind {
+    /// Returns the name used in text and JSON output.
+    pub fn word(self) -> &'static str {
+        match self {
+            Kind::Change => "change",
+            Kind::Transition => "transition",
+            Kind::Fencing => "fencing",
+            Kind::Operation => "operation",
+        }
+    }
+}
+
+/// Returns all events, oldest first. Excludes transitions, which are stored only on the
+/// coordinator's node.
+pub fn recorded(access: &mut dyn Access) -> Result<Vec<Event>, Failure> {
+    let mut operations = Operations::new();
+    done_by_agents(access.cib()?.root(), &mut operations);
+    let mut events = remembered(access)?;
+    events.extend(operations.into_values());
+    events.sort();
+    Ok(events)
+}
+
+/// Returns the events that only a running cluster records: configuration changes and fencing.
+pub fn remembered(access: &mut dyn Access) -> Result<Vec<Event>, Failure> {
+    let changes = entries(access, AdminRequest::Log { last: CHANGES })?;
+    let status = cluster_status(access)?;
+    let fencing = Fencing::of(Some(&status));
+    let fenced = fencing.records().iter().filter_map(fenced);
+    Ok(changes.iter().map(change).chain(fenced).collect())
+}
+
+/// Operations keyed by node, time and call id. The key removes duplicates, since an operation can
+/// be recorded both as the last one and as the last failure.
+pub type Operations = BTreeMap<(String, i64, i64), Event>;
+
+/// Collects the operations of all nodes and resources from the status section.
+pub fn done_by_agents(root: &Element, into: &mut Operations) {
+    let states = root
+        .descend(&["status"])
+        .into_iter()
+        .flat_map(|status| status.children_named("node_state"));
+    for state in states {
+        let node = state.get("uname").unwrap_or_default();
+        let resources = state.descend(&["lrm", "lrm_resources"]);
+        for rsc in resources.into_iter().flat_map(Element::children) {
+            for op in rsc.children_named("lrm_rsc_op") {
+                let id = rsc.id().unwrap_or_default();
+                if let Some(event) = done(node, id, op) {
+                    let key = (node.to_owned(), event.time_s, event.number);
+                    into.entry(key).or_insert(event);
+                }
+            }
+        }
+    }
+}
+
+/// Converts an operation history entry to an event. Skips pending operations and probes that found
+/// nothing running.
+pub fn done(node: &str, rsc: &str, op: &Element) -> Option<Event> {
+    let number = |name: &str| op.get(name)?.parse::<i64>().ok();
+    let time_s = number("last-rc-change").filter(|time_s| *time_s > 0)?;
+    let call_id = number("call-id").unwrap_or(0);
+    let task = op.get("operation")?;
+    let interval_ms = number("interval").unwrap_or(0);
+    let rc = i32::try_from(number("rc-code")?).ok()?;
+    let status = number("op-status").and_then(|code| i32::try_from(code).ok());
+    let status = status.and_then(ExecStatus::from_code);
+    let probe = task == "monitor" && interval_ms == 0;
+    let nothing = probe && rc == OcfExit::NOT_RUNNING.0;
+    if call_id < 0 || nothing || status == Some(ExecStatus::Pending) || task == "notify" {
+        return None;
+    }
+    let how = match status {
+        Some(ExecStatus::Done) | None => OcfExit(rc).text(),
+        Some(status) => status.text(),
+    };
+    let every = match interval_ms {
+        0 => String::new(),
+        ms => format!(" every {}", crate::terms::span::readable(ms.unsigned_abs())),
+    };
+    let name = if probe { "probe" } else { task };
+    let mut text = format!("{name} of {rsc} on {node}{every}: {}", how.to_lowercase());
+    if let Some(reason) = op.get("exit-reason").filter(|reason| !reason.is_empty()) {
+        text.push_str(&format!(" ({reason})"));
+    }
+    if let Some(ms) = number("exec-time") {
+        text.push_str(&format!(", {ms} ms"));
+    }
+    let mut about = vec![node.to_owned(), rsc.to_owned()];
+    // A clone instance also matches its id without the instance number.
+    about.extend(rsc.split_once(':').map(|(id, _)| id.to_owned()));
+    Some(Event {
+        time_s,
+        kind: Kind::Operation,
+        number: call_id,
+        text,
+        about,
+        failed: failed(op, rc, status),
+        routine: task == "monitor" && !failed(op, rc, status),
+        took_ms: number("exec-time").and_then(|ms| u64::try_from(ms).ok()),
+    })
+}
+
+/// Whether the result differs from the expected one.
+fn failed(op: &Element, rc: i32, status: Option<ExecStatus>) -> bool {
+    let key = op.get("transition-key").map(str::parse::<TransitionKey>);
+    let wanted = key.and_then(Result::ok).map_or(0, |key| key.target_rc);
+    !matches!(status, Some(ExecStatus::Done) | None) || OcfExit(rc).effective().0 != wanted
+}
+
+fn change(entry: &HistoryEntry) -> Event {
+    let objects = entry.objects.iter().map(|touched| touched.id.clone());
+    let node = Some(entry.node.clone()).filter(|node| !node.is_empty());
+    Event {
+        time_s: entry.time_s,
+        kind: Kind::Change,
+        number: i64::try_from(entry.number).unwrap_or(i64::MAX),
+        text: told(entry),
+        about: objects.chain(node).collect(),
+        failed: false,
+        routine: false,
+        took_ms: None,
+    }
+}
+
+/// Converts a completed fencing operation to an event.
+fn fenced(record: &Record) -> Option<Event> {
+    let action = match record.action {
+        Action::On => "unfencing",
+        Action::Off => "turning off",
+        Action::Reboot => "reboot",
+    };
+    let Record {
+        target,
+        client,
+        origin,
+        ..
+    } = record;
+    let by = record.delegate.as_ref();
+    let by = by.map_or(String::new(), |by| format!(" by {by}"));
+    let reason = record.reason.as_ref();
+    let reason = reason.map_or(String::new(), |why| format!(" ({why})"));
+    let state = record.state.as_str();
+    Some(Event {
+        time_s: record.completed_ms? / 1000,
+        kind: Kind::Fencing,
+        number: 0,
+        text: format!("{action} of {target}{by} for {client}@{origin}: {state}{reason}"),
+        about: vec![target.to_string(), origin.to_string()],
+        failed: record.state == State::Failed,
+        routine: false,
+        took_ms: None,
+    })
+}

@@ -1,0 +1,109 @@
+//! Output of a resource's failed agent runs, fetched from the nodes that ran them.
+
+use serde_json::{Value, json};
+
+use super::Asked;
+use crate::{
+    access::{Access, question},
+    executor::Words,
+    policy::RscIdx,
+    show::json_fields::moment,
+    terms::DateTime,
+};
+
+/// Maximum number of lines shown per run; the node's log has more.
+const LINES: usize = 10;
+
+/// Returns the agent output for the current failures of a resource and its members. Empty for
+/// unauthorized users and for CIB files.
+pub fn said(access: &mut dyn Access, asked: &Asked, top: RscIdx) -> Vec<Words> {
+    let facts = &asked.outcome.facts;
+    let inside = facts.descend(top);
+    let mut failed = Vec::new();
+    for op in facts
+        .failed_ops
+        .iter()
+        .filter(|op| inside.contains(&op.rsc))
+    {
+        let node = facts.nodes[op.node].name.to_string();
+        failed.push((op.key.to_string(), node));
+    }
+    if failed.is_empty() || !access.live() {
+        return Vec::new();
+    }
+    let mut names: Vec<String> = failed
+        .iter()
+        .filter_map(|(key, _)| key.parse::<crate::terms::OpKey>().ok())
+        .map(|key| key.rsc.to_string())
+        .collect();
+    names.sort();
+    names.dedup();
+    let mut words = question(access, names).unwrap_or_default();
+    words.retain(|it| {
+        failed
+            .iter()
+            .any(|(key, node)| *key == it.op && *node == it.node)
+    });
+    words
+}
+
+/// Formats the output as text.
+pub fn as_text(words: &[Words]) -> String {
+    let mut out = String::new();
+    for it in words {
+        let at = DateTime::from_epoch(it.at_s);
+        out.push_str(&format!(
+            "\n{} failed on {} at {at}: {}. Its agent printed:\n",
+            it.op, it.node, it.how
+        ));
+        let left_out = it.lines.len().saturating_sub(LINES);
+        if left_out > 0 {
+            out.push_str(&format!(
+                "  ({left_out} more lines are in the log of {})\n",
+                it.node
+            ));
+        }
+        for line in &it.lines[left_out..] {
+            out.push_str(&format!("  | {line}\n"));
+        }
+    }
+    out
+}
+
+/// Formats the output as JSON.
+pub fn as_json(words: &[Words]) -> Value {
+    let one = |it: &Words| {
+        json!({
+            "operation": it.op,
+            "node": it.node,
+            "time": DateTime::from_epoch(it.at_s).to_string(),
+            "at": moment(it.at_s.saturating_mul(1000)),
+            "result": it.how,
+            "printed": it.lines,
+        })
+    };
+    words.iter().map(one).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shows_last_output_lines_with_node_and_time() {
+        let words = Words {
+            node: "h2".into(),
+            rsc: "db".into(),
+            op: "db_start_0".into(),
+            how: "Error occurred".into(),
+            at_s: 0,
+            lines: (1..=12).map(|n| format!("line {n}")).collect(),
+        };
+        let text = as_text(std::slice::from_ref(&words));
+        let begin = "\ndb_start_0 failed on h2 at 1970-01-01 00:00:00Z: Error occurred. Its agent printed:\n  \
+            (2 more lines are in the log of h2)\n  | line 3\n";
+        assert!(text.starts_with(begin), "{text}");
+        assert!(text.ends_with("  | line 12\n"), "{text}");
+        assert_eq!(as_json(&[words])[0]["printed"][11], "line 12");
+    }
+}

@@ -1,0 +1,308 @@
+//! Candidate fixes: one command for each removable obstacle. A candidate is suggested only after a
+//! dry run confirms it.
+
+use super::{
+    Asked, cause_text, node_scores,
+    planned_outcome::{self, Care},
+    suggested_action::Deed,
+};
+use crate::{
+    ops::object::{self, Set},
+    policy::{NodeIdx, Outcome, RscIdx, causes::Cause},
+    terms::{Role, Score, text},
+    xml::Element,
+};
+
+/// Returns the id to use in commands. Constraints apply to the whole group or clone.
+pub(super) fn target(outcome: &Outcome, rsc: RscIdx) -> &str {
+    let bundle = outcome.facts.bundle_of(rsc);
+    let top = bundle.unwrap_or_else(|| outcome.facts.top_of(rsc));
+    outcome.facts.rscs[top].xml_id.as_str()
+}
+
+/// Returns the resource that a move or ban constraint was created for: a member or the top-level
+/// resource.
+pub(super) fn wished(outcome: &Outcome, rsc: RscIdx, constraint: &str) -> String {
+    let family = node_scores::family(outcome, rsc);
+    let mut ids = family
+        .iter()
+        .map(|it| outcome.facts.rscs[*it].xml_id.as_str());
+    let own = ids.find(|id| {
+        constraint == format!("cli-prefer-{id}")
+            || constraint.starts_with(&format!("cli-ban-{id}-on-"))
+    });
+    own.unwrap_or_else(|| target(outcome, rsc)).to_owned()
+}
+
+/// Returns commands that would each remove an obstacle.
+pub(super) fn candidates(asked: &Asked, rsc: RscIdx, node: Option<NodeIdx>) -> Vec<Deed> {
+    let outcome = &asked.outcome;
+    let facts = &outcome.facts;
+    // The components of a bundle are implicit and have no configuration of their own.
+    let written = |rsc: RscIdx| match facts.bundle_of(rsc) {
+        Some(bundle) => facts.rscs[bundle].xml_id.to_string(),
+        None => facts.rscs[rsc].xml_id.to_string(),
+    };
+    let own = written(rsc);
+    let mut found: Vec<Deed> = Vec::new();
+    let mut add = |command: Deed| {
+        if !found.contains(&command) {
+            found.push(command);
+        }
+    };
+    let family = node_scores::family(outcome, rsc);
+    for member in family.iter().rev() {
+        let it = &facts.rscs[*member];
+        if it.target_role == Some(Role::Stopped) {
+            add(Deed::Start(it.xml_id.to_string()));
+        }
+    }
+    if facts.options.stop_all_resources {
+        add(Deed::Put("property stop-all-resources=false".to_owned()));
+    }
+    if facts.options.maintenance_mode {
+        add(Deed::Put("property maintenance-mode=false".to_owned()));
+    }
+    let care = planned_outcome::of(outcome, rsc).care;
+    if care == Care::LeftAlone {
+        for member in family.iter().rev() {
+            let meta = |name| facts.rscs[*member].meta.get(name);
+            if meta("is-managed").is_some_and(|it| !text::is_true(Some(it))) {
+                add(Deed::Manage(facts.rscs[*member].xml_id.to_string()));
+            }
+            if text::is_true(meta("maintenance")) {
+                add(Deed::EndMaintenance(facts.rscs[*member].xml_id.to_string()));
+            }
+        }
+        add(Deed::Manage(target(outcome, rsc).to_owned()));
+    }
+    let is_clone = facts.rscs[facts.top_of(rsc)].clone_facts().is_some();
+    if facts.rscs[rsc].active.len() > 1 && !is_clone {
+        let (name, value) = ("multiple-active", "stop_start".to_owned());
+        let rsc = own.clone();
+        add(Deed::Meta { rsc, name, value });
+    }
+    let failed = facts.failed_ops.iter().any(|op| op.rsc == rsc);
+    if failed {
+        add(Deed::CleanUp(own.clone()));
+        add(Deed::Refresh(own.clone()));
+    }
+    for node in unpromoted(outcome, rsc) {
+        add(Deed::Promote {
+            rsc: target(outcome, rsc).to_owned(),
+            node,
+        });
+    }
+    for constraint in &tickets(asked, &family) {
+        let state = facts.tickets.get(constraint.as_str());
+        if !state.is_some_and(|state| state.granted) {
+            add(Deed::Grant(constraint.clone()));
+        }
+        if state.is_some_and(|state| state.standby) {
+            add(Deed::Activate(constraint.clone()));
+        }
+    }
+    let opens = |node: &NodeIdx| facts.nodes[*node].available() && !facts.is_guest(*node);
+    let open: Vec<NodeIdx> = match node {
+        _ if facts.options.symmetric_cluster => Vec::new(),
+        Some(node) => vec![node],
+        None => {
+            let first = facts.node_order.iter().copied().find(opens);
+            company(outcome, rsc).into_iter().chain(first).collect()
+        }
+    };
+    for open in open {
+        let (rsc, to) = (target(outcome, rsc), &facts.nodes[open].name);
+        add(Deed::Put(format!("location {rsc}-on-{to} {rsc} 0: {to}")));
+    }
+    if let Some(node) = node
+        && let Some(clone) = family.iter().find_map(|it| facts.rscs[*it].clone_facts())
+        && clone.max < u32::try_from(facts.node_order.len()).unwrap_or(u32::MAX)
+        && facts.nodes[node].available()
+    {
+        let value = (clone.max + 1).to_string();
+        let rsc = target(outcome, rsc).to_owned();
+        let name = "clone-max";
+        add(Deed::Meta { rsc, name, value });
+    }
+    // A minimal stickiness keeps a healthy resource from moving away.
+    if let Some(node) = node
+        && facts.rscs[rsc].active.contains(&node)
+        && facts.rscs[rsc].meta.get("resource-stickiness").is_none()
+    {
+        let (name, value) = ("resource-stickiness", "1".to_owned());
+        let rsc = target(outcome, rsc).to_owned();
+        add(Deed::Meta { rsc, name, value });
+    }
+    let nodes: Vec<NodeIdx> = match node {
+        Some(node) => vec![node],
+        None => facts.node_order.clone(),
+    };
+    for node in nodes {
+        let fact = &facts.nodes[node];
+        if fact.standby && !fact.standby_on_fail && !fact.pending {
+            add(Deed::Online(fact.name.to_string()));
+        }
+        if fact.maintenance && !facts.options.maintenance_mode {
+            add(Deed::Ready(fact.name.to_string()));
+        }
+        if fact.online {
+            healthy(asked, node).into_iter().for_each(&mut add);
+        }
+    }
+    let contributions = outcome.causes.scores.iter().filter(|found| {
+        family.contains(&found.rsc)
+            && found
+                .node
+                .is_none_or(|on| node.is_none_or(|node| on == node))
+    });
+    for contribution in contributions.filter(|found| found.score.is_minus_infinite()) {
+        match &contribution.cause {
+            Cause::Location { constraint, .. } if constraint.starts_with("cli-") => {
+                add(Deed::Clear(wished(outcome, rsc, constraint)));
+            }
+            Cause::Location { constraint, .. } => add(Deed::Delete(constraint.to_string())),
+            Cause::Meta { rsc, name } if matches!(*name, "clone-max" | "clone-node-max") => {
+                let limits = facts.rscs[*rsc].clone_facts();
+                let limit = limits.map_or(1, |it| match *name {
+                    "clone-max" => it.max,
+                    _ => it.node_max,
+                });
+                // Allow at least as many instances as are active now.
+                let mut instances = facts.rscs[*rsc].children.clone();
+                instances.retain(|it| {
+                    let leaves = facts.leaves(*it);
+                    leaves
+                        .iter()
+                        .any(|leaf| !facts.rscs[*leaf].active.is_empty())
+                });
+                let now = u32::try_from(instances.len()).unwrap_or(u32::MAX);
+                add(Deed::Meta {
+                    rsc: facts.rscs[*rsc].xml_id.to_string(),
+                    name,
+                    value: now.max(limit + 1).to_string(),
+                });
+            }
+            Cause::Threshold { rsc, .. } | Cause::Failure { rsc, .. } => {
+                add(Deed::CleanUp(written(*rsc)));
+            }
+            Cause::Capacity { what, need, left } => {
+                if let Some(node) = contribution.node.filter(opens) {
+                    let node = facts.nodes[node].name.to_string();
+                    let known = object::node(asked.cib.root(), &node);
+                    let given = known.and_then(|it| object::get(it, Set::Utilization, what));
+                    let given = given.and_then(text::integer).unwrap_or(0);
+                    add(Deed::Capacity {
+                        node,
+                        name: what.to_string(),
+                        value: given + need - left,
+                    });
+                }
+            }
+            Cause::Colocation {
+                constraint, with, ..
+            } if !constraint.starts_with('#') => {
+                // Moving both resources is less invasive than deleting their colocation.
+                if let Some(node) = node {
+                    add(Deed::Move {
+                        rsc: target(outcome, *with).to_owned(),
+                        node: facts.nodes[node].name.to_string(),
+                    });
+                }
+                add(Deed::Delete(constraint.to_string()));
+            }
+            _ => {}
+        }
+    }
+    // A `cli-prefer-` constraint may be the only reason another node scores higher.
+    let scores = outcome.causes.scores.iter();
+    for found in scores.filter(|found| family.contains(&found.rsc)) {
+        if let Cause::Location { constraint, .. } = &found.cause
+            && constraint.starts_with("cli-prefer-")
+        {
+            add(Deed::Clear(wished(outcome, rsc, constraint)));
+        }
+    }
+    found
+}
+
+/// Returns the planned node of a resource that this one is colocated with.
+fn company(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
+    let all = outcome.causes.scores.iter().filter(|it| it.rsc == rsc);
+    let with = all.filter_map(|it| match it.cause {
+        Cause::Colocation {
+            with, apart: false, ..
+        } => Some(with),
+        _ => None,
+    });
+    let leaves = with.flat_map(|with| outcome.facts.leaves(with));
+    let mut found: Vec<NodeIdx> = leaves
+        .filter_map(|leaf| cause_text::placed(outcome, leaf))
+        .collect();
+    found.dedup();
+    found.truncate(1);
+    found
+}
+
+/// Returns the nodes that run an instance of a promotable clone, if no instance will be promoted.
+fn unpromoted(outcome: &Outcome, rsc: RscIdx) -> Vec<String> {
+    let facts = &outcome.facts;
+    let top = facts.top_of(rsc);
+    let leaves = facts.leaves(top);
+    let promoted = |leaf: &RscIdx| outcome.plan.now.rscs[*leaf].next_role == Role::Promoted;
+    if !facts.rscs[top].flags.promotable || leaves.iter().any(promoted) {
+        return Vec::new();
+    }
+    let on = |leaf: &RscIdx| {
+        let node = cause_text::placed(outcome, *leaf)?;
+        let runs = facts.rscs[*leaf].active.contains(&node);
+        runs.then(|| facts.nodes[node].name.to_string())
+    };
+    leaves.iter().filter_map(on).collect()
+}
+
+/// Returns commands that restore a node's health by deleting each negative health attribute.
+pub(super) fn healthy(asked: &Asked, node: NodeIdx) -> Vec<Deed> {
+    let facts = &asked.outcome.facts;
+    let fact = &facts.nodes[node];
+    let all = fact.attributes.with_prefix("#health");
+    let bad = all.filter(|(_, value)| facts.score(value).is_some_and(|it| it < Score::ZERO));
+    let forget = |name: &str| Deed::Healthy {
+        node: fact.name.to_string(),
+        name: name.to_owned(),
+        transient: object::transient(asked.cib.root(), &fact.id, name).is_some(),
+    };
+    match fact.health < Score::ZERO {
+        true => bad.map(|(name, _)| forget(name)).collect(),
+        false => Vec::new(),
+    }
+}
+
+/// Returns the tickets that any resource in `family` depends on.
+fn tickets(asked: &Asked, family: &[RscIdx]) -> Vec<String> {
+    let facts = &asked.outcome.facts;
+    let own = |id: &str| {
+        let mut family = family.iter();
+        family.any(|member| facts.rscs[*member].xml_id.as_str() == id)
+    };
+    let constraints = asked.cib.root().descend(&["configuration", "constraints"]);
+    let all = constraints.into_iter().flat_map(Element::children);
+    let needed = all.filter(|it| it.is("rsc_ticket")).filter(|it| {
+        let mut inner = it.descendants();
+        it.get("rsc").is_some_and(own)
+            || inner.any(|set| set.is("resource_ref") && set.id().is_some_and(own))
+    });
+    let mut found: Vec<String> = needed
+        .filter_map(|it| it.get("ticket").map(str::to_owned))
+        .collect();
+    // Some constraints refer to the resource through a template or a tag.
+    for it in &asked.outcome.causes.scores {
+        if let Cause::Ticket { ticket, .. } = &it.cause
+            && family.contains(&it.rsc)
+            && !found.iter().any(|known| **known == **ticket)
+        {
+            found.push(ticket.to_string());
+        }
+    }
+    found
+}

@@ -1,0 +1,452 @@
+//! Renders causes as text, each with the id of its source.
+
+use serde_json::{Value, json};
+
+use crate::{
+    graph::{self, ActionId},
+    ops::glue_plugins,
+    policy::{
+        NodeIdx, Outcome, RscIdx,
+        causes::{Cause, Contribution},
+        facts::FailQuery,
+    },
+    terms::{AgentName, DateTime, ExecStatus, OcfExit, OpKey, Role, Score, Verb, span},
+};
+
+/// Marks a failure that recurs until the operator installs something on the node.
+pub(super) const NOT_INSTALLED: &str = "is not installed there";
+
+/// Returns a resource's agent.
+pub(super) fn agent(outcome: &Outcome, rsc: RscIdx) -> AgentName {
+    let agent = &outcome.facts.rscs[rsc].agent;
+    AgentName::new(&agent.class, agent.provider.as_deref(), &agent.kind)
+}
+
+/// Returns a resource's id.
+pub(super) fn id(outcome: &Outcome, rsc: RscIdx) -> &str {
+    outcome.facts.rscs[rsc].id.as_str()
+}
+
+/// Returns a node's name.
+pub(super) fn name(outcome: &Outcome, node: NodeIdx) -> &str {
+    outcome.facts.nodes[node].name.as_str()
+}
+
+/// Returns a resource's display name. Implicit bundle components use the bundle's id.
+pub(super) fn known(outcome: &Outcome, rsc: RscIdx) -> &str {
+    id(outcome, outcome.facts.bundle_of(rsc).unwrap_or(rsc))
+}
+
+/// Returns the node on which a primitive is placed.
+pub(super) fn placed(outcome: &Outcome, rsc: RscIdx) -> Option<NodeIdx> {
+    let found = outcome.placed.iter().find(|(placed, _)| *placed == rsc);
+    found.and_then(|(_, node)| *node)
+}
+
+/// Joins names with commas and a final `and`.
+pub(super) fn listed(names: &[&str]) -> String {
+    match names {
+        [] => String::new(),
+        [one] => (*one).to_owned(),
+        [first @ .., last] => format!("{} and {last}", first.join(", ")),
+    }
+}
+
+/// Returns the suffix for a dependency that could not be placed, or an empty string.
+pub(super) fn nowhere(outcome: &Outcome, with: RscIdx) -> &'static str {
+    let mut open = vec![with];
+    while let Some(rsc) = open.pop() {
+        if placed(outcome, rsc).is_some() {
+            return "";
+        }
+        open.extend(&outcome.facts.rscs[rsc].children);
+    }
+    ", which runs nowhere"
+}
+
+/// Describes a score contribution from the point of view of `rsc`.
+pub(super) fn contribution(outcome: &Outcome, found: &Contribution, rsc: RscIdx) -> String {
+    let mut text = cause(outcome, &found.cause);
+    if found.rsc != rsc && !matches!(found.cause, Cause::Meta { .. }) {
+        text.push_str(&format!(" (of {})", id(outcome, found.rsc)));
+    }
+    text
+}
+
+/// Describes a cause.
+pub(super) fn cause(outcome: &Outcome, cause: &Cause) -> String {
+    let id = |rsc: &RscIdx| id(outcome, *rsc);
+    let node = |node: &NodeIdx| name(outcome, *node);
+    match cause {
+        Cause::Location {
+            constraint,
+            rule: None,
+        } => format!("location {constraint}"),
+        Cause::Location {
+            constraint,
+            rule: Some(rule),
+        } => format!("location {constraint} ({rule})"),
+        Cause::Colocation {
+            constraint, with, ..
+        } if constraint.starts_with('#') => {
+            let nowhere = nowhere(outcome, *with);
+            format!("it is implicitly colocated with {}{nowhere}", id(with))
+        }
+        Cause::Colocation {
+            constraint,
+            with,
+            apart: true,
+        } => {
+            let with = known(outcome, *with);
+            format!("colocation {constraint} keeps it apart from {with}")
+        }
+        Cause::Colocation {
+            constraint, with, ..
+        } => {
+            let nowhere = nowhere(outcome, *with);
+            let with = known(outcome, *with);
+            format!("colocation {constraint} with {with}{nowhere}")
+        }
+        Cause::PromotedWith { constraint, with } => {
+            format!("colocation {constraint} with {}", known(outcome, *with))
+        }
+        Cause::Ordering { constraint } => format!("order {constraint}"),
+        Cause::Partner { constraint, with } => {
+            format!(
+                "it needs {} on the same node (order {constraint})",
+                known(outcome, *with)
+            )
+        }
+        Cause::Ticket { ticket, constraint } => {
+            let state = outcome.facts.tickets.get(ticket);
+            let state = match state {
+                Some(state) if state.granted && state.standby => "is in standby",
+                _ => "is not granted",
+            };
+            format!("ticket {ticket} {state} ({constraint})")
+        }
+        Cause::Capacity { what, need, left } => {
+            format!("requires {need} {what}, but only {left} is available (placement-strategy)")
+        }
+        Cause::Option(name @ "no-quorum-policy") => {
+            let policy = outcome.facts.options.table.get(name).unwrap_or("stop");
+            format!("there is no quorum ({name}={policy})")
+        }
+        Cause::Option(name) => format!("cluster option {name}"),
+        Cause::Meta { rsc, name } => limit(outcome, *rsc, name),
+        Cause::Stickiness => "it prefers to stay (resource-stickiness)".to_owned(),
+        Cause::Unmanaged => "it is unmanaged".to_owned(),
+        Cause::Removed => "it is no longer configured".to_owned(),
+        Cause::NodeScore => "node score".to_owned(),
+        Cause::Failure {
+            rsc,
+            node: on,
+            task,
+            interval_ms,
+            rc,
+            status,
+            on_fail,
+        } => {
+            let interval = if *interval_ms > 0 {
+                format!(" every {}", span::readable(*interval_ms))
+            } else {
+                String::new()
+            };
+            let mut result = result(&agent(outcome, *rsc), *rc, *status);
+            if let Some(reason) = exit_reason(outcome, *rsc, *on, task, *interval_ms) {
+                result.push_str(&format!(", {reason}"));
+            }
+            format!(
+                "{task}{interval} of {} failed on {}: {result} (on-fail={on_fail})",
+                id(rsc),
+                node(on)
+            )
+        }
+        Cause::Threshold {
+            rsc,
+            count,
+            threshold,
+            last_failure_s,
+        } => {
+            let whose = id(&who_failed(outcome, *rsc));
+            threshold_reached(whose, *count, *threshold, *last_failure_s)
+        }
+        Cause::Placed { rsc, from, to } => placement(outcome, *rsc, *from, *to),
+        Cause::Role { rsc, from, to } => {
+            format!("{} changes role from {from} to {to}", id(rsc))
+        }
+        Cause::Recovery { rsc } => recovery(outcome, *rsc),
+        Cause::Restart { rsc } => format!("{} must be restarted", id(rsc)),
+        Cause::Interrupted => "a live migration was interrupted".to_owned(),
+        Cause::Unknown => "not yet known whether it is active there".to_owned(),
+        Cause::Operation { id } => format!("operation {id} is configured"),
+        Cause::Cancelled(why) => format!("cancelled: {why}"),
+        Cause::Forget(why) => format!("failures are cleared: {why}"),
+        Cause::Leaving { node: on } => format!("{} is shutting down", node(on)),
+        Cause::Unreachable { rsc } => format!("{} can't be stopped there", id(rsc)),
+        Cause::MultiplyActive { rsc } => {
+            format!("{} may run on only one node (multiple-active)", id(rsc))
+        }
+        Cause::Health { strategy } => format!("node health (strategy {strategy})"),
+        Cause::ShutdownLock { node: on } => {
+            format!(
+                "locked to {} while that node is down (shutdown-lock)",
+                node(on)
+            )
+        }
+        Cause::ExclusiveDiscovery => "resource-discovery is exclusive to other nodes".to_owned(),
+        Cause::Implied(what) => (*what).to_owned(),
+        Cause::NodeState(what) => (*what).to_owned(),
+        Cause::DefinitionChanged => "its definition changed".to_owned(),
+    }
+}
+
+/// Returns the resource that actually failed. Connection failures count against the guest, which
+/// may itself be healthy.
+fn who_failed(outcome: &Outcome, rsc: RscIdx) -> RscIdx {
+    let facts = &outcome.facts;
+    let query = FailQuery {
+        effective: true,
+        launched: false,
+    };
+    let has_failed = |rsc: &RscIdx| {
+        let mut nodes = facts.node_order.iter();
+        let mut off = facts.timeouts_off.clone();
+        nodes.any(|node| facts.fail_count(&mut off, *rsc, *node, query).count > Score::ZERO)
+    };
+    let mut launched = facts.rscs[rsc].launched.iter().copied();
+    match has_failed(&rsc) {
+        true => rsc,
+        false => launched.find(has_failed).unwrap_or(rsc),
+    }
+}
+
+/// Describes the limit set by a meta attribute.
+fn limit(outcome: &Outcome, rsc: RscIdx, name: &str) -> String {
+    let whose = known(outcome, rsc);
+    let it = &outcome.facts.rscs[rsc];
+    let value = match (name, it.clone_facts(), it.bundle()) {
+        ("clone-max", Some(clone), _) => Some(clone.max),
+        ("clone-node-max", Some(clone), _) => Some(clone.node_max),
+        ("replicas-per-host", _, Some(bundle)) => Some(bundle.per_host),
+        _ => None,
+    };
+    match value {
+        Some(value) if name == "clone-max" => {
+            format!("{whose} has reached its instance limit ({name}={value})")
+        }
+        Some(value) => {
+            format!("{whose} has reached its instance limit on that node ({name}={value})")
+        }
+        None => format!("{name} of {whose}"),
+    }
+}
+
+/// Returns the agent's exit reason, if the operation's last failure is still recorded.
+fn exit_reason<'a>(
+    outcome: &'a Outcome,
+    rsc: RscIdx,
+    node: NodeIdx,
+    task: &Verb,
+    interval_ms: u64,
+) -> Option<&'a str> {
+    let facts = &outcome.facts;
+    let mut failed = facts.failed_ops.iter().rev();
+    let found = failed.find(|op| {
+        let key = op.key.parse::<OpKey>();
+        (op.rsc, op.node) == (rsc, node)
+            && key.is_ok_and(|key| key.task == *task && key.interval_ms == interval_ms)
+    })?;
+    let (entry, at) = found.entry;
+    let entry = &facts.history.at(entry).recorded.ops[at].element;
+    entry.get("exit-reason").filter(|text| !text.is_empty())
+}
+
+/// Formats a cause as JSON: its kind, source id and description.
+pub(super) fn cause_json(outcome: &Outcome, found: &Cause) -> Value {
+    let (kind, from) = kind(outcome, found);
+    json!({ "kind": kind, "from": from, "cause": cause(outcome, found) })
+}
+
+/// Describes a failure in terms the operator can act on, rather than as a "hard error".
+fn result(agent: &AgentName, rc: i32, status: i32) -> String {
+    let status = ExecStatus::from_code(status).filter(|status| status.code() > 0);
+    if status == Some(ExecStatus::NotInstalled) || OcfExit(rc) == OcfExit::NOT_INSTALLED {
+        if let Some(instead) = glue_plugins::instead(&agent.kind).filter(|_| agent.is_fencing()) {
+            return format!(
+                "{agent} is a cluster-glue plugin, which is not supported; use instead: {instead}"
+            );
+        }
+        return format!("the agent {agent}, or one of its dependencies, {NOT_INSTALLED}");
+    }
+    match status {
+        Some(status) if !matches!(status, ExecStatus::HardError | ExecStatus::FatalError) => {
+            status.text().to_owned()
+        }
+        _ => OcfExit(rc).text().to_owned(),
+    }
+}
+
+fn kind(outcome: &Outcome, cause: &Cause) -> (&'static str, Option<String>) {
+    let rsc = |rsc: &RscIdx| Some(id(outcome, *rsc).to_owned());
+    let node = |node: &NodeIdx| Some(name(outcome, *node).to_owned());
+    match cause {
+        Cause::Location { constraint, .. } => ("location", Some(constraint.to_string())),
+        Cause::Colocation {
+            constraint, with, ..
+        } if constraint.starts_with('#') => ("together", rsc(with)),
+        Cause::Colocation { constraint, .. } => ("colocation", Some(constraint.to_string())),
+        Cause::PromotedWith { constraint, .. } => ("colocation", Some(constraint.to_string())),
+        Cause::Ordering { constraint } => ("order", Some(constraint.to_string())),
+        Cause::Partner { constraint, .. } => ("order", Some(constraint.to_string())),
+        Cause::Ticket { constraint, .. } => ("ticket", Some(constraint.to_string())),
+        Cause::Option(name) => ("option", Some((*name).to_owned())),
+        Cause::Capacity { .. } => ("option", Some("placement-strategy".to_owned())),
+        Cause::Meta { rsc: whose, name } => {
+            ("meta", Some(format!("{} {name}", id(outcome, *whose))))
+        }
+        Cause::Stickiness => ("stickiness", None),
+        Cause::Unmanaged => ("unmanaged", None),
+        Cause::Removed => ("removed", None),
+        Cause::NodeScore => ("node-score", None),
+        Cause::Failure { rsc: whose, .. } => ("failure", rsc(whose)),
+        Cause::Threshold { rsc: whose, .. } => ("migration-threshold", rsc(whose)),
+        Cause::Placed { rsc: whose, .. } => ("placement", rsc(whose)),
+        Cause::Role { rsc: whose, .. } => ("role", rsc(whose)),
+        Cause::Recovery { rsc: whose } => ("recovery", rsc(whose)),
+        Cause::Restart { rsc: whose } => ("restart", rsc(whose)),
+        Cause::Interrupted => ("interrupted-migration", None),
+        Cause::Unknown => ("unknown-state", None),
+        Cause::Operation { id } => ("operation", Some(id.to_string())),
+        Cause::Cancelled(_) => ("cancelled", None),
+        Cause::Forget(_) => ("forgotten-failure", None),
+        Cause::Leaving { node: on } => ("shutdown", node(on)),
+        Cause::Unreachable { rsc: whose } => ("unreachable", rsc(whose)),
+        Cause::MultiplyActive { rsc: whose } => ("multiply-active", rsc(whose)),
+        Cause::Health { .. } => ("health", None),
+        Cause::ShutdownLock { node: on } => ("shutdown-lock", node(on)),
+        Cause::ExclusiveDiscovery => ("resource-discovery", None),
+        Cause::Implied(_) => ("implied", None),
+        Cause::NodeState(_) => ("node-state", None),
+        Cause::DefinitionChanged => ("definition-change", None),
+    }
+}
+
+/// Describes a cause together with its score.
+pub(super) fn gives(cause: &str, score: Score) -> String {
+    if let Some(stays) = cause.strip_suffix("(resource-stickiness)") {
+        format!("{stays}(resource-stickiness={score})")
+    } else if cause.contains(" keeps it apart ") {
+        format!("{cause} ({score})")
+    } else if cause.starts_with("location ") || cause.starts_with("colocation ") {
+        format!("{cause} gives {score}")
+    } else {
+        format!("{cause} ({score})")
+    }
+}
+
+fn threshold_reached(id: &str, count: Score, threshold: Score, last_failure_s: i64) -> String {
+    if count.is_infinite() {
+        // A failed start is not retried on the same node, unless `start-failure-is-fatal` is false.
+        return format!(
+            "the fail count of {id} there is INFINITY{}",
+            last_at(last_failure_s)
+        );
+    }
+    let times = if count == Score::new(1) {
+        "once".to_owned()
+    } else {
+        format!("{count} times")
+    };
+    let last = last_at(last_failure_s);
+    format!("migration-threshold {threshold} is reached: {id} failed {times}{last}")
+}
+
+/// Separates the text that nodes can share from the node-specific failure time.
+pub(super) const LAST_AT: &str = ", last at ";
+
+fn last_at(time_s: i64) -> String {
+    if time_s > 0 {
+        format!("{LAST_AT}{}", DateTime::from_epoch(time_s))
+    } else {
+        String::new()
+    }
+}
+
+/// Describes a placement and its main reason.
+fn placement(outcome: &Outcome, rsc: RscIdx, from: Option<NodeIdx>, to: Option<NodeIdx>) -> String {
+    let id = id(outcome, rsc);
+    let Some(to) = to else {
+        return format!("{id} is not placed on any node");
+    };
+    let to_name = name(outcome, to);
+    let mut text = match from.filter(|from| *from != to) {
+        Some(from) => format!(
+            "{id} is placed on {to_name} instead of {}",
+            name(outcome, from)
+        ),
+        None => format!("{id} is placed on {to_name}"),
+    };
+    if let Some((score, why)) = best(outcome, rsc, to) {
+        text.push_str(&format!(" ({why}: {score})"));
+    }
+    text
+}
+
+/// Describes the failure behind a recovery, in detail if known.
+fn recovery(outcome: &Outcome, rsc: RscIdx) -> String {
+    let handled = outcome.facts.handled.iter().rev();
+    let mut of_this = handled.filter(|(whose, _, _)| *whose == rsc);
+    match of_this.next() {
+        Some((_, _, how)) => cause(outcome, how),
+        None => format!("{} failed", id(outcome, rsc)),
+    }
+}
+
+/// Returns the largest positive contribution to a node's score.
+pub(super) fn best(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Option<(Score, String)> {
+    let found = outcome.causes.of_score(rsc, node);
+    let best = found
+        .filter(|found| found.score > Score::ZERO)
+        .filter(|found| !matches!(found.cause, Cause::PromotedWith { .. }))
+        .max_by_key(|found| found.score)?;
+    Some((best.score, contribution(outcome, best, rsc)))
+}
+
+/// Describes a planned action, for example `start of db on h2`.
+pub(super) fn action(outcome: &Outcome, number: ActionId) -> String {
+    let Some(whom) = outcome.whom(number) else {
+        return format!("action {number}");
+    };
+    let on = whom.node.map(|node| format!(" on {}", name(outcome, node)));
+    let on = on.unwrap_or_default();
+    let task = match (&whom.task, whom.interval_ms) {
+        (graph::Task::Fence, _) => {
+            let graph = outcome.graph.action(number);
+            let op = graph
+                .and_then(|action| action.fencing_op())
+                .map_or("reboot", |op| op.as_str());
+            return match whom.node {
+                Some(node) if op == "on" => format!("unfencing of {}", name(outcome, node)),
+                Some(node) => format!("fencing ({op}) of {}", name(outcome, node)),
+                None => format!("fencing ({op})"),
+            };
+        }
+        (graph::Task::Shutdown, _) => "shutdown".to_owned(),
+        (graph::Task::Resource(Verb::Monitor), 0) => "probe".to_owned(),
+        (task, 0) => task.to_string(),
+        (task, interval) => format!("{task} every {}", span::readable(interval)),
+    };
+    match whom.rsc {
+        Some(rsc) => format!("{task} of {}{on}", id(outcome, rsc)),
+        None => format!("{task}{on}"),
+    }
+}
+
+/// Formats a role as a suffix if it is promoted or unpromoted.
+pub(super) fn role(role: Role) -> String {
+    match role {
+        Role::Promoted | Role::Unpromoted => format!(" ({role})"),
+        _ => String::new(),
+    }
+}

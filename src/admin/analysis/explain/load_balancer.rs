@@ -1,0 +1,320 @@
+//! Explanations specific to virtual servers and VRRP speakers: the state of the real servers, and
+//! why an external router is master. // spec keepalived §9.6
+
+use super::{Asked, cause_text};
+use crate::{
+    policy::{
+        NodeIdx, Outcome, RscIdx,
+        causes::{Cause, Contribution},
+        facts::Facts,
+    },
+    show::virtual_server::{ago, is_speaker, is_virtual_server, of_picture, pictures, stories},
+    terms::{Score, text::boolean},
+    vrrp::status::Story,
+};
+
+/// Returns sentences about the virtual servers and speakers in a resource, and about rules that
+/// depend on them.
+pub(super) fn told(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
+    let outcome = &asked.outcome;
+    let facts = &outcome.facts;
+    let mut ids: Vec<&str> = Vec::new();
+    let mut told = Vec::new();
+    for leaf in facts.leaves(top) {
+        let it = &facts.rscs[leaf];
+        let id = it.xml_id.as_str();
+        // Report a clone once, not per instance.
+        if ids.contains(&id) {
+            continue;
+        }
+        ids.push(id);
+        let same = facts.leaves(top).into_iter();
+        let same = same.filter(|other| facts.rscs[*other].xml_id == it.xml_id);
+        let here: Vec<NodeIdx> = same
+            .flat_map(|other| facts.rscs[other].active.clone())
+            .filter(|node| only.is_none_or(|only| only == *node))
+            .collect();
+        if is_virtual_server(it) {
+            told.extend(servers(facts, id, &here));
+        } else if is_speaker(it) {
+            let all = stories(facts, id).into_iter();
+            let all = all.filter(|(node, _)| here.contains(node));
+            told.extend(all.flat_map(|(_, story)| speaker(facts, leaf, &story)));
+        }
+    }
+    told.extend(held(outcome, top, only));
+    told
+}
+
+/// Describes each node's view of its real servers.
+fn servers(facts: &Facts, id: &str, here: &[NodeIdx]) -> Vec<String> {
+    let mut told = Vec::new();
+    let mut off: Vec<(String, Vec<&str>)> = Vec::new();
+    for (node, picture) in pictures(facts, id) {
+        if !here.contains(&node) {
+            continue;
+        }
+        let name = facts.nodes[node].name.as_str();
+        told.push(format!(
+            "{name} sees {}.",
+            of_picture(&picture, facts.now_s)
+        ));
+        let Some(switch) = picture.off else { continue };
+        match off.iter_mut().find(|(known, _)| *known == switch) {
+            Some((_, names)) => names.push(name),
+            None => off.push((switch, vec![name])),
+        }
+    }
+    told.extend(off.into_iter().map(|(switch, names)| {
+        let names = cause_text::listed(&names);
+        format!(
+            "Traffic cannot reach the real servers through {names}: run `sysctl -w {switch}=1` \
+             there."
+        )
+    }));
+    told
+}
+
+/// Describes a speaker's state and its duration, why it is not master, and how to change that.
+fn speaker(facts: &Facts, rsc: RscIdx, story: &Story) -> Vec<String> {
+    let id = facts.rscs[rsc].xml_id.as_str();
+    let set =
+        |(name, value): &(String, String)| format!("`crm resource param {id} set {name} {value}`");
+    let since = ago(facts.now_s - story.since_s);
+    let mut told = vec![format!("For {since}: {}.", story.text)];
+    if let (Some(from), Some(theirs)) = (story.master, story.master_priority) {
+        let (why, cure) = obeyed(facts, rsc, story.priority, theirs);
+        let cure = cure.map(|cure| format!(" {} takes the addresses over.", set(&cure)));
+        told.push(format!(
+            "{from} is master: {why}.{}",
+            cure.unwrap_or_default()
+        ));
+    }
+    if let Some(refused) = &story.refused {
+        let cure = refused.cure.as_ref();
+        let cure = cure.map(|cure| format!(" {} fixes this.", set(cure)));
+        let (from, why) = (refused.from, &refused.why);
+        told.push(format!(
+            "Adverts of {from} are dropped: {why}.{}",
+            cure.unwrap_or_default()
+        ));
+    }
+    told
+}
+
+/// Returns why a master with this priority is not preempted, and the parameter that would change
+/// that.
+fn obeyed(facts: &Facts, rsc: RscIdx, ours: u8, theirs: u8) -> (String, Option<(String, String)>) {
+    let on = facts.rscs[rsc].active.first().copied();
+    let params = facts.params(rsc, on);
+    let preempts = params.get("preempt").and_then(boolean).unwrap_or(true);
+    let cure = |name: &str, value: String| Some((name.to_owned(), value));
+    if theirs >= ours {
+        let why = match theirs == ours {
+            true => format!("both have priority {ours}, so the current master is not preempted"),
+            false => format!("its priority {theirs} is greater than ours, {ours}"),
+        };
+        if !preempts {
+            return (
+                format!("{why}; with preempt=false a higher priority would not change this"),
+                None,
+            );
+        }
+        // Priority 255 is reserved for the address owner.
+        return match theirs {
+            0..254 => (why, cure("priority", (theirs + 1).to_string())),
+            _ => (why, None),
+        };
+    }
+    if !preempts {
+        let why =
+            "preempt=false prevents taking over from a master with a lower priority".to_owned();
+        return (why, cure("preempt", "true".to_owned()));
+    }
+    match params.get("preempt_delay").unwrap_or("0") {
+        "0" | "" => ("takeover is imminent".to_owned(), None),
+        delay => (
+            format!("takeover is delayed by preempt_delay={delay}"),
+            cure("preempt_delay", "0".to_owned()),
+        ),
+    }
+}
+
+/// Describes location rules on virtual server or VRRP attributes that affect the resource's
+/// placement.
+fn held(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
+    let facts = &outcome.facts;
+    let is_about = |it: &&Contribution| {
+        it.rsc == top || facts.is_above(top, it.rsc) || facts.is_above(it.rsc, top)
+    };
+    let mut told: Vec<String> = Vec::new();
+    for found in outcome.causes.scores.iter().filter(is_about) {
+        let Cause::Location {
+            constraint,
+            rule: Some(rule),
+        } = &found.cause
+        else {
+            continue;
+        };
+        for node in facts.node_order.iter().copied() {
+            let state = rule
+                .split_whitespace()
+                .find_map(|word| state(facts, node, word));
+            let Some(state) = state.filter(|_| only.is_none_or(|only| only == node)) else {
+                continue;
+            };
+            let holds =
+                outcome.causes.scores.iter().any(|it| {
+                    (it.rsc, it.node, &it.cause) == (found.rsc, Some(node), &found.cause)
+                });
+            let score = match holds {
+                true => found.score.to_string(),
+                false if found.score > Score::ZERO => "nothing".to_owned(),
+                // The negative rule does not match this node.
+                false => continue,
+            };
+            let name = cause_text::name(outcome, node);
+            let line = format!("{constraint} ({rule}) adds {score} on {name}: {state}.");
+            if !told.contains(&line) {
+                told.push(line);
+            }
+        }
+    }
+    told
+}
+
+/// Describes the state behind an attribute that a rule tests.
+fn state(facts: &Facts, node: NodeIdx, attribute: &str) -> Option<String> {
+    if let Some(id) = attribute.strip_prefix("lb-") {
+        let mut all = pictures(facts, id).into_iter();
+        let (_, picture) = all.find(|(of, _)| *of == node)?;
+        return Some(format!("{id} has {}", of_picture(&picture, facts.now_s)));
+    }
+    let id = attribute.strip_prefix("vrrp-")?;
+    let mut all = stories(facts, id).into_iter();
+    let (_, story) = all.find(|(of, _)| *of == node)?;
+    Some(format!("{id} is {}", story.text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        cib::Cib,
+        xml::{Limits, parse},
+    };
+
+    /// Builds a two-node cluster with a cloned virtual server, a speaker and an address.
+    /// `attributes` are set on the second node.
+    fn asked(params: &str, attributes: &[(&str, &str)]) -> Asked {
+        let attributes = attributes.iter().enumerate().map(|(at, (name, value))| {
+            let value = value.replace('"', "&quot;");
+            format!("<nvpair id='a{at}' name='{name}' value='{value}'/>")
+        });
+        let attributes: String = attributes.collect();
+        let ran = |id: &str, kind: &str| {
+            format!(
+                "<lrm_resource id='{id}' class='ocf' provider='systole' type='{kind}'><lrm_rsc_op id='{id}_s' \
+                 operation_key='{id}_start_0' operation='start' call-id='1' rc-code='0' op-status='0' interval='0' \
+                 transition-key='1:1:0:x' transition-magic='0:0;1:1:0:x'/></lrm_resource>"
+            )
+        };
+        let history = [ran("lb", "VirtualServer"), ran("gw", "vrrp")].concat();
+        let text = format!(
+            "<cib validate-with='pacemaker-4.0' have-quorum='1' dc-uuid='1' admin_epoch='0' epoch='5' num_updates='1'>\
+             <configuration><crm_config><cluster_property_set id='o'><nvpair id='f' name='stonith-enabled' value='false'/>\
+             </cluster_property_set></crm_config><nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources>\
+             <clone id='all'><primitive id='lb' class='ocf' provider='systole' type='VirtualServer'/></clone>\
+             <primitive id='gw' class='ocf' provider='systole' type='vrrp'><instance_attributes id='i'>{params}\
+             </instance_attributes></primitive><primitive id='vip' class='ocf' provider='systole' type='IPaddr2'/></resources>\
+             <constraints><rsc_location id='sees' rsc='vip'><rule id='r' score='-1000'>\
+             <expression id='e' attribute='lb-lb' operation='eq' value='0'/></rule></rsc_location></constraints></configuration>\
+             <status><node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member' expected='member'/>\
+             <node_state id='2' uname='n2' in_ccm='true' crmd='online' join='member' expected='member'>\
+             <transient_attributes id='2'><instance_attributes id='t'>{attributes}</instance_attributes></transient_attributes>\
+             <lrm id='2'><lrm_resources>{history}</lrm_resources></lrm></node_state></status></cib>"
+        );
+        let cib = Cib::new(parse(&text, &Limits::CIB).expect("well-formed"));
+        Asked::of(cib, Some(true), false)
+    }
+
+    /// Returns the tail of a `node_state` element whose virtual server is healthy.
+    fn sees() -> String {
+        let picture = "{&quot;plane&quot;:&quot;ipvs&quot;,&quot;quorum&quot;:true}";
+        format!(
+            "join='member' expected='member'><transient_attributes id='1'><instance_attributes id='u'>\
+             <nvpair id='u1' name='lb-lb' value='1'/><nvpair id='u2' name='#lb-lb' value='{picture}'/>\
+             </instance_attributes></transient_attributes></node_state>"
+        )
+    }
+
+    fn say(asked: &Asked, id: &str) -> String {
+        told(asked, asked.resource(id).expect("it is there"), None).join("\n")
+    }
+
+    #[test]
+    fn explains_quorum_rule_with_real_server_state() {
+        let picture = r#"{"plane":"ipvs","quorum":false,"needs":1,"servers":[{"at":"10.0.0.1:80","weight":0,"of":1,
+            "trouble":{"check":"TCP_CHECK","why":"refused","since_s":1}}],"off":"net.ipv4.ip_forward"}"#;
+        let asked = asked("", &[("lb-lb", "0"), ("#lb-lb", picture)]);
+        let vip = say(&asked, "vip");
+        assert!(
+            vip.starts_with(
+                "sees (lb-lb eq 0) adds -1000 on n2: lb has no quorum: 10.0.0.1:80 down for "
+            ),
+            "{vip}"
+        );
+        let other = "<expression id='e' attribute='lb-lb' operation='eq' value='0'/>";
+        let text = asked.cib.root().to_string();
+        let text = text.replace(&other.replace('\'', "\""), &other.replace("'0'", "'1'"));
+        let text = text.replace("score=\"-1000\"", "score=\"1000\"");
+        let text = text.replacen("join=\"member\" expected=\"member\"/>", &sees(), 1);
+        let drawn = Cib::new(parse(&text, &Limits::CIB).expect("well-formed"));
+        let drawn = say(&Asked::of(drawn, Some(true), false), "vip");
+        assert!(
+            drawn.contains("sees (lb-lb eq 1) adds 1000 on n1: lb has 0 of 0"),
+            "{drawn}"
+        );
+        assert!(
+            drawn.contains("adds nothing on n2: lb has no quorum"),
+            "{drawn}"
+        );
+        let lb = say(&asked, "all");
+        assert!(
+            lb.starts_with("n2 sees no quorum: 10.0.0.1:80 down"),
+            "{lb}"
+        );
+        assert!(lb.contains("`sysctl -w net.ipv4.ip_forward=1`"), "{lb}");
+    }
+
+    #[test]
+    fn explains_why_external_router_is_master() {
+        let story = |theirs: u8, more: &str| {
+            format!(
+                r#"{{"state":"backup","text":"backup of 192.0.2.7","since_s":1,"priority":100,"master":"192.0.2.7","master_priority":{theirs}{more}}}"#
+            )
+        };
+        let of = |params: &str, story: &str| say(&asked(params, &[("#vrrp-gw", story)]), "gw");
+        let greater = of("", &story(110, ""));
+        assert!(
+            greater.contains("its priority 110 is greater than ours, 100"),
+            "{greater}"
+        );
+        assert!(
+            greater.contains("`crm resource param gw set priority 111`"),
+            "{greater}"
+        );
+        let lazy = "<nvpair id='p' name='preempt' value='false'/>";
+        assert!(of(lazy, &story(90, "")).contains("`crm resource param gw set preempt true`"));
+        let refused = r#","refused":{"from":"192.0.2.8","why":"its interval is 2 s, ours is 1 s","cure":["advert_int","2"]}"#;
+        let refused = of("", &story(110, refused));
+        assert!(
+            refused.contains("Adverts of 192.0.2.8 are dropped: its interval"),
+            "{refused}"
+        );
+        assert!(
+            refused.contains("`crm resource param gw set advert_int 2` fixes this."),
+            "{refused}"
+        );
+    }
+}

@@ -1,0 +1,150 @@
+//! `crm explain`: the reasons for a resource's placement, a node's state or a planned action, and
+//! the commands that would change them.
+//!
+//! Inputs: a CIB and the time at which to evaluate it.
+//! Outputs: sentences followed by tables, or the same as JSON.
+//! Side effects: none, except fetching agent output from nodes. This module makes no decisions: it
+//! runs the same policy engine as the coordinator and renders the recorded causes. Suggestions are
+//! verified on a copy of the CIB.
+
+pub mod agent_output;
+mod candidates;
+mod cause_text;
+mod constraint_names;
+mod load_balancer;
+pub mod node;
+mod node_scores;
+mod placement;
+mod planned_outcome;
+pub mod resource;
+mod root_cause;
+mod suggested_action;
+mod suggestions;
+mod summary;
+mod time;
+pub mod transition;
+
+use super::fencing_attempts::Shots;
+use crate::{
+    access::Access,
+    cib::Cib,
+    clock,
+    failure::Failure,
+    ops::{cluster::cluster_status, node::no_node},
+    policy::{Input, NodeIdx, Outcome, RscIdx, emit::SummaryLine, schedule},
+    show::Fencing,
+};
+
+/// Input to an explanation: a CIB, the evaluation time and the policy engine's result.
+pub struct Asked {
+    /// The CIB to explain.
+    pub cib: Cib,
+    /// Evaluation time and quorum.
+    pub input: Input,
+    /// The policy engine's result, with causes.
+    pub outcome: Outcome,
+    /// Lost nodes that are not yet fenced, with their fencing attempts.
+    pub(crate) shots: Vec<Shots>,
+}
+
+impl Asked {
+    /// A saved CIB is evaluated at its `execution-date`. // rules/input §2
+    pub fn of(cib: Cib, quorum: Option<bool>, sanitized: bool) -> Self {
+        let saved_s = cib.root().get("execution-date");
+        let now_s = saved_s.and_then(|text| text.parse().ok());
+        let input = Input {
+            quorum,
+            sanitized,
+            ..clock::input_at(now_s.unwrap_or_else(clock::wall_s))
+        };
+        Asked::at(cib, input)
+    }
+
+    /// Evaluates a CIB with explicit policy engine input.
+    pub fn at(cib: Cib, input: Input) -> Self {
+        let mut outcome = schedule(cib.root(), &input);
+        constraint_names::name(&mut outcome.causes, cib.root());
+        Asked {
+            cib,
+            input,
+            outcome,
+            shots: Vec::new(),
+        }
+    }
+
+    /// Evaluates the current state of the cluster or CIB file.
+    pub fn present(access: &mut dyn Access) -> Result<Self, Failure> {
+        let cib = access.deciding()?;
+        if !access.live() {
+            return Ok(Self::of(cib, None, false));
+        }
+        let status = cluster_status(access)?;
+        let mut asked = Self::of(cib, Some(status.quorate), false);
+        asked.shots = Shots::all(&asked.outcome.facts, &Fencing::of(Some(&status)));
+        Ok(asked)
+    }
+
+    /// Finds a resource by id. The configured id of a cloned resource resolves to the whole clone.
+    pub fn resource(&self, name: &str) -> Option<RscIdx> {
+        let facts = &self.outcome.facts;
+        let inside = || {
+            let mut all = facts.rscs.enumerate();
+            let found = all.find(|(_, rsc)| rsc.xml_id.as_str() == name);
+            found.map(|(rsc, _)| facts.top_of(rsc))
+        };
+        facts.rsc_named(name).or_else(inside)
+    }
+
+    /// Finds a node by name.
+    pub fn node(&self, name: &str) -> Result<NodeIdx, Failure> {
+        self.outcome
+            .facts
+            .node_by_name(name)
+            .ok_or_else(|| no_node(self.cib.root(), name))
+    }
+}
+
+/// Returns the opening sentences of the explanation for these parts of a resource, worst first:
+/// state, planned action and cause. `crm explain`, the problem list of `crm status` and the log all
+/// use these sentences.
+pub(crate) fn about(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
+    summary::about(outcome, top, parts)
+}
+
+/// Returns such sentences for up to `most` resources that the transition changes, followed by a
+/// count of the rest.
+pub fn news(outcome: &Outcome, most: usize) -> Vec<String> {
+    let facts = &outcome.facts;
+    let mut found: Vec<(RscIdx, Vec<RscIdx>)> = Vec::new();
+    for line in &outcome.summary {
+        let SummaryLine::Rsc { rsc, .. } = line else {
+            continue;
+        };
+        let top = facts.bundle_of(*rsc).unwrap_or_else(|| facts.top_of(*rsc));
+        match found.iter_mut().find(|(known, _)| *known == top) {
+            Some((_, parts)) => parts.push(*rsc),
+            None => found.push((top, vec![*rsc])),
+        }
+    }
+    let told = found.iter().take(most);
+    let mut told: Vec<String> = told
+        .flat_map(|(top, parts)| about(outcome, *top, parts))
+        .collect();
+    let left = found.len().saturating_sub(most);
+    if left > 0 {
+        told.push(format!(
+            "{left} more resources: see `crm explain --transition`."
+        ));
+    }
+    told
+}
+
+/// Explains in one sentence why a primitive, or every instance of a cloned one, is not running.
+pub(crate) fn why_nowhere(outcome: &Outcome, xml_id: &str) -> String {
+    let mut all = outcome.facts.rscs.enumerate();
+    let found = all.find(|(_, rsc)| rsc.is_primitive() && rsc.xml_id.as_str() == xml_id);
+    match found {
+        Some((rsc, _)) => resource::why_nowhere(outcome, rsc),
+        None => "it is not configured".to_owned(),
+    }
+}

@@ -1,0 +1,371 @@
+//! Explains a node's state and which resources it can run.
+
+use serde_json::{Value, json};
+
+use super::{
+    Asked, Shots, candidates, cause_text,
+    planned_outcome::{self, Does},
+    resource, root_cause, transition,
+};
+use crate::{
+    graph::Task,
+    policy::{
+        NodeIdx, Outcome, RscIdx,
+        causes::{ActionCause, Cause, Effect},
+    },
+    terms::text,
+    xml::Element,
+};
+
+/// Status of one primitive on the node.
+struct Line {
+    rsc: String,
+    runs: bool,
+    planned: bool,
+    score: Option<String>,
+    why: String,
+    /// Whether another instance of the same clone is on the node, so this one is not needed.
+    spare: bool,
+}
+
+/// Maximum number of resource groups shown. `IDS` limits the ids named per group.
+const GROUPS: usize = 12;
+const IDS: usize = 6;
+
+/// Explains a node as text and JSON. With `scores` the text has one line per resource; otherwise
+/// resources with the same status share a line.
+pub fn explain(asked: &Asked, node: NodeIdx, scores: bool) -> (String, Value) {
+    let outcome = &asked.outcome;
+    let (mut said, state) = state(asked, node);
+    let lines: Vec<Line> = outcome
+        .facts
+        .rscs
+        .indexes()
+        .filter(|rsc| outcome.facts.rscs[*rsc].is_primitive())
+        .map(|rsc| line(outcome, rsc, node))
+        .collect();
+    // Planned actions follow the first sentence, which gives the state.
+    said.splice(1..1, orders(outcome, node));
+    let text = match scores {
+        true => text(&said, &lines),
+        false => short(&said, &lines),
+    };
+    let json = json!({
+        "node": cause_text::name(outcome, node),
+        "state": state,
+        "answer": said,
+        "resources": lines.iter().map(|line| json!({
+            "resource": line.rsc,
+            "runs_here": line.runs,
+            "planned_here": line.planned,
+            "score": line.score,
+            "because": line.why,
+        })).collect::<Vec<_>>(),
+        "actions": node_actions(outcome, node).iter().map(|it| resource::action_json(outcome, it)).collect::<Vec<_>>(),
+    });
+    (text, json)
+}
+
+/// Returns the node's state as sentences and as a keyword.
+fn state(asked: &Asked, node: NodeIdx) -> (Vec<String>, &'static str) {
+    let outcome = &asked.outcome;
+    let facts = &outcome.facts;
+    let it = &facts.nodes[node];
+    let name = it.name.as_str();
+    let mut said = Vec::new();
+    let state = if it.unclean {
+        said.push(format!(
+            "{name} is unclean: its state is unknown, so it must be fenced before its resources \
+             can be recovered."
+        ));
+        if !facts.options.fencing_enabled {
+            said.push(
+                "Fencing is disabled (fencing-enabled=false), so an operator must confirm: run \
+                 `crm node clearstate "
+                    .to_owned()
+                    + name
+                    + "` after verifying that it is off.",
+            );
+        } else if !facts.can_fence(Some(node)) {
+            said.push(if facts.quorate {
+                "It can't be fenced: there is no fence device; `crm configure primitive ID stonith:AGENT ...` adds one.".to_owned()
+            } else {
+                "It can't be fenced: this partition has no quorum.".to_owned()
+            });
+        }
+        let mut shots = asked.shots.iter().filter(|shots| shots.node == name);
+        said.extend(shots.next().and_then(Shots::told));
+        "unclean"
+    } else if !it.online {
+        said.push(format!("{name} is offline: {}.", whereabouts(asked, node)));
+        "offline"
+    } else if it.pending {
+        said.push(format!(
+            "{name} is joining: it cannot run resources until the join completes."
+        ));
+        "pending"
+    } else if it.shutdown {
+        said.push(format!(
+            "{name} is shutting down: no resources are started on it, and active ones are moved \
+             away."
+        ));
+        "shutdown"
+    } else if it.standby_on_fail {
+        said.push(format!(
+            "{name} is in standby because of a failure: it cannot run resources."
+        ));
+        "standby"
+    } else if it.standby {
+        said.push(format!(
+            "{name} is in standby (node attribute standby): it cannot run resources. `crm node \
+             online {name}` resolves this."
+        ));
+        "standby"
+    } else if it.maintenance
+        && !text::is_true(it.attributes.get("maintenance"))
+        && !facts.options.maintenance_mode
+    {
+        said.push(format!(
+            "{name} is in maintenance because its connection is unmanaged: its resources are not \
+             managed."
+        ));
+        "maintenance"
+    } else if it.maintenance {
+        let why = if facts.options.table.get("maintenance-mode") == Some("true") {
+            "cluster option maintenance-mode"
+        } else {
+            "node attribute maintenance"
+        };
+        said.push(format!(
+            "{name} is in maintenance ({why}): its resources are not managed. `crm node ready \
+             {name}` ends node-level maintenance."
+        ));
+        "maintenance"
+    } else {
+        said.push(format!("{name} is online."));
+        "online"
+    };
+    let here = facts.handled.iter().filter(|(_, on, _)| *on == node);
+    for (.., how) in here {
+        said.push(format!(
+            "Recorded failure: {}.",
+            cause_text::cause(outcome, how)
+        ));
+    }
+    if it.health != crate::terms::Score::ZERO {
+        let attributes: Vec<String> = it
+            .attributes
+            .with_prefix("#health")
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
+        said.push(format!(
+            "Its health score is {} (node-health-strategy={}, {}).",
+            it.health,
+            facts.options.health_strategy.name(),
+            attributes.join(", ")
+        ));
+        for deed in candidates::healthy(asked, node) {
+            said.push(format!("`crm {deed}` resolves this."));
+        }
+    }
+    let running: Vec<&str> = it
+        .running
+        .iter()
+        .map(|rsc| cause_text::id(outcome, *rsc))
+        .collect();
+    said.push(match running.as_slice() {
+        [] => "It runs no resources.".to_owned(),
+        names => format!("It runs {}.", cause_text::listed(names)),
+    });
+    (said, state)
+}
+
+/// Describes the evidence that a node is offline.
+fn whereabouts(asked: &Asked, node: NodeIdx) -> String {
+    let facts = &asked.outcome.facts;
+    let id = &*facts.nodes[node].id;
+    let states = asked.cib.status().into_iter().flat_map(Element::children);
+    let mut states = states.filter(|state| state.is("node_state"));
+    let Some(state) = states.find(|state| state.id() == Some(id)) else {
+        return "it has never joined".to_owned();
+    };
+    let given = |name: &str| state.get(name);
+    let last_life_was_ended =
+        given("incarnation").is_some() && given("incarnation") == given("fenced-incarnation");
+    match given("proof").filter(|_| last_life_was_ended) {
+        Some(by) => format!("its loss is proven by {by}"),
+        None if given("expected") == Some("down") => {
+            "it shut down cleanly or was fenced".to_owned()
+        }
+        // Only Systole's coordinator waits for the run lease to expire before writing this.
+        None if !facts.options.fencing_enabled && given("incarnation").is_some() => {
+            "its run lease has expired, so it has stopped its resources (proof: lease)".to_owned()
+        }
+        None => "it is not expected to be up".to_owned(),
+    }
+}
+
+/// Returns the node's planned fencing, unfencing and shutdown actions.
+fn node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<&ActionCause> {
+    let of_node = |action: &&ActionCause| {
+        outcome.whom(action.action).is_some_and(|whom| {
+            whom.node == Some(node)
+                && whom.rsc.is_none()
+                && matches!(whom.task, Task::Fence | Task::Shutdown)
+        })
+    };
+    let required = outcome.causes.actions.iter().filter(|it| it.required);
+    required.filter(of_node).collect()
+}
+
+/// Describes the node's planned actions in sentences.
+fn orders(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
+    let mut said = Vec::new();
+    for action in node_actions(outcome, node) {
+        let what = cause_text::action(outcome, action.action);
+        let why = transition::reasons(outcome, action, Effect::Required);
+        let specific: Vec<String> = why
+            .iter()
+            .filter(|why| why.as_str() != "node is unclean")
+            .cloned()
+            .collect();
+        let why = if specific.is_empty() { why } else { specific };
+        said.push(format!("Scheduled: {what}: {}.", why.join("; ")));
+    }
+    said
+}
+
+/// Explains why a primitive can or cannot run on the node.
+fn line(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Line {
+    let it = &outcome.facts.rscs[rsc];
+    let scores = resource::final_scores(outcome, rsc);
+    let score = scores.get(&node).copied();
+    let planned = cause_text::placed(outcome, rsc) == Some(node);
+    let bans = outcome
+        .causes
+        .of_score(rsc, node)
+        .find(|found| found.score.is_minus_infinite() && !is_target_role(&found.cause));
+    let available = outcome.facts.nodes[node].available();
+    let why = match (planned, bans, score) {
+        (true, ..) => {
+            let fate = planned_outcome::of(outcome, rsc);
+            let what = match fate.does {
+                _ if fate.blocked => "its planned action is blocked",
+                Does::Stop => "will be stopped",
+                _ if !it.active.contains(&node) => "will be started here",
+                Does::Recover | Does::Restart | Does::Repromote => "will be restarted",
+                Does::Promote => "will be promoted",
+                Does::Demote => "will be demoted",
+                _ => "stays",
+            };
+            let best = cause_text::best(outcome, rsc, node);
+            let why = if matches!(what, "stays" | "will be started here") {
+                best.map(|(score, why)| cause_text::gives(&why, score))
+            } else {
+                root_cause::of(outcome, rsc, rsc).map(|root| root.why)
+            };
+            match why {
+                Some(why) => format!("{what}: {why}"),
+                None => what.to_owned(),
+            }
+        }
+        (_, Some(found), _) if !available && matches!(found.cause, Cause::Colocation { .. }) => {
+            "blocked by the state of this node".to_owned()
+        }
+        (_, Some(found), _) => {
+            format!(
+                "may not run here: {}",
+                cause_text::contribution(outcome, found, rsc)
+            )
+        }
+        (_, None, Some(score)) if score.is_minus_infinite() && available => {
+            "may not run here".to_owned()
+        }
+        (_, None, None) => "may not run here: no constraint allows it".to_owned(),
+        _ if !available => "blocked by the state of this node".to_owned(),
+        _ => match cause_text::placed(outcome, rsc) {
+            Some(other) => format!(
+                "may run here, but {} has an equal or higher score",
+                cause_text::name(outcome, other)
+            ),
+            None => "may run here, but is not placed on any node".to_owned(),
+        },
+    };
+    Line {
+        rsc: it.id.to_string(),
+        runs: it.active.contains(&node),
+        planned,
+        score: score.map(|score| score.to_string()),
+        why,
+        spare: !planned && !it.active.contains(&node) && is_elsewhere(outcome, rsc, node),
+    }
+}
+
+/// Whether another instance of the same clone is on the node, or will be.
+fn is_elsewhere(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> bool {
+    let rscs = &outcome.facts.rscs;
+    let mut here = outcome.placed.iter().filter(|(other, on)| {
+        *other != rsc && (*on == Some(node) || rscs[*other].active.contains(&node))
+    });
+    here.any(|(other, _)| rscs[*other].xml_id == rscs[rsc].xml_id)
+}
+
+/// Whether the cause is `target-role`, which is unrelated to the node.
+fn is_target_role(cause: &Cause) -> bool {
+    matches!(
+        cause,
+        Cause::Meta {
+            name: "target-role",
+            ..
+        }
+    )
+}
+
+/// Formats the short form: resources grouped by status, running ones first.
+fn short(said: &[String], lines: &[Line]) -> String {
+    let mut groups: Vec<(bool, &str, Vec<&str>)> = Vec::new();
+    for line in lines.iter().filter(|line| !line.spare) {
+        let alike = |it: &&mut (bool, &str, Vec<&str>)| it.0 == line.runs && it.1 == line.why;
+        match groups.iter_mut().find(alike) {
+            Some((.., ids)) => ids.push(&line.rsc),
+            None => groups.push((line.runs, &line.why, vec![&line.rsc])),
+        }
+    }
+    groups.sort_by_key(|it| !it.0);
+    let mut out = format!("{}\n", said.join(" "));
+    for (runs, why, ids) in groups.iter().take(GROUPS) {
+        let now = if *runs { "runs, " } else { "" };
+        let mut named = ids.iter().take(IDS).copied().collect::<Vec<_>>().join(", ");
+        if ids.len() > IDS {
+            named.push_str(&format!(" and {} more", ids.len() - IDS));
+        }
+        out.push_str(&format!("  {named}: {now}{why}\n"));
+    }
+    if groups.len() > GROUPS {
+        out.push_str("  Use --scores to list all resources.\n");
+    }
+    out
+}
+
+fn text(said: &[String], lines: &[Line]) -> String {
+    let mut out = format!("{}\n", said.join(" "));
+    if lines.is_empty() {
+        return out;
+    }
+    let width = lines
+        .iter()
+        .map(|line| line.rsc.len())
+        .max()
+        .unwrap_or(0)
+        .max(8);
+    out.push_str(&format!("\n{:width$}  {:>9}  now\n", "resource", "score"));
+    for line in lines {
+        let now = if line.runs { "runs, " } else { "" };
+        let score = line.score.as_deref().unwrap_or("-");
+        out.push_str(&format!(
+            "{:width$}  {score:>9}  {now}{}\n",
+            line.rsc, line.why
+        ));
+    }
+    out
+}

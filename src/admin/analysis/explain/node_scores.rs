@@ -1,0 +1,239 @@
+//! Per-node scores and obstacles for one primitive.
+
+use serde_json::Value;
+
+use super::{candidates, cause_text};
+use crate::{
+    graph::Task,
+    ops::glue_plugins,
+    policy::{
+        NodeIdx, Outcome, RscIdx,
+        causes::{Cause, Contribution, Effect, NO_PLACE},
+    },
+    terms::{AgentName, Score},
+};
+
+/// Score, contributions and obstacle of one node.
+pub(super) struct OfNode {
+    pub(super) name: String,
+    pub(super) score: Option<Score>,
+    pub(super) hindrance: Option<Hindrance>,
+    pub(super) contributions: Vec<(Score, String, Value)>,
+    /// Why the resource cannot run here, and the command that fixes it.
+    pub(super) obstacle: Option<(String, Option<String>)>,
+    /// Whether the only obstacle is another instance of the same clone on the node.
+    pub(super) has_one: bool,
+}
+
+/// A node state that prevents all resources from running.
+#[derive(Clone, Copy)]
+pub(super) struct Hindrance {
+    pub(super) why: &'static str,
+    pub(super) cure: Option<&'static str>,
+}
+
+pub(super) fn hindrance(outcome: &Outcome, node: NodeIdx) -> Option<Hindrance> {
+    let fact = &outcome.facts.nodes[node];
+    let because = |why, cure| Some(Hindrance { why, cure });
+    if fact.unclean {
+        because("its state is unknown: it must be fenced first", None)
+    } else if outcome.plan.now.nodes[node].unclean {
+        because("it is scheduled for fencing", None)
+    } else if !fact.online {
+        because("it is offline", None)
+    } else if fact.standby_on_fail {
+        because("it is in standby because of a failure", None)
+    } else if fact.pending {
+        because("it is joining", None)
+    } else if fact.standby {
+        because("it is in standby", Some("node online"))
+    } else if fact.maintenance {
+        because("it is in maintenance", Some("node ready"))
+    } else if fact.shutdown {
+        because("it is shutting down", None)
+    } else {
+        None
+    }
+}
+
+/// Returns why an online or remote node must be fenced. For a lost node, its state is reason
+/// enough.
+pub(super) fn why_fenced(outcome: &Outcome, node: NodeIdx) -> Option<String> {
+    let fact = &outcome.facts.nodes[node];
+    if !fact.online && !fact.pacemaker_remote {
+        return None;
+    }
+    let mut all = outcome.causes.actions.iter().filter(|it| it.required);
+    let fencing = all.find(|action| {
+        let whom = outcome.whom(action.action);
+        whom.is_some_and(|whom| whom.node == Some(node) && whom.task == Task::Fence)
+    })?;
+    let mut causes = fencing.causes.iter();
+    let telling = causes.find_map(|(effect, cause)| match cause {
+        _ if *effect != Effect::Required => None,
+        Cause::NodeState(_) | Cause::Implied(_) => None,
+        cause => Some(cause_text::cause(outcome, cause)),
+    });
+    telling.or_else(|| fencing.reason.as_deref().map(str::to_owned))
+}
+
+/// Returns a resource followed by its ancestors.
+pub(super) fn family(outcome: &Outcome, rsc: RscIdx) -> Vec<RscIdx> {
+    let mut family = vec![rsc];
+    while let Some(parent) =
+        outcome.facts.rscs[*family.last().expect("the list is not empty")].parent
+    {
+        family.push(parent);
+    }
+    family
+}
+
+/// Returns the contributions to a resource's score on a node, including those of its group or
+/// clone.
+pub(super) fn contributions(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Vec<&Contribution> {
+    let family = family(outcome, rsc);
+    let mut counted: Vec<&Contribution> = Vec::new();
+    for found in &outcome.causes.scores {
+        if !family.contains(&found.rsc)
+            || found.node.is_some_and(|on| on != node)
+            || found.score == Score::ZERO
+            || found.cause == Cause::Implied(NO_PLACE)
+            || matches!(found.cause, Cause::PromotedWith { .. })
+        {
+            continue;
+        }
+        // A group's contribution is also recorded for its members; count it once.
+        let bare = Contribution {
+            rsc,
+            ..found.clone()
+        };
+        let known = found.rsc != rsc && outcome.causes.scores.contains(&bare);
+        if !known && !counted.contains(&found) {
+            counted.push(found);
+        }
+    }
+    counted
+}
+
+/// Returns the resource's bans on a node, with those caused by other resources last.
+pub(super) fn bans(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Vec<&Contribution> {
+    let mut found = contributions(outcome, rsc, node);
+    found.retain(|it| it.score.is_minus_infinite());
+    found.sort_by_key(|it| match it.cause {
+        Cause::Colocation { .. } => 1,
+        Cause::Meta { .. } => 2,
+        _ => 0,
+    });
+    found
+}
+
+/// Returns the command that removes a ban.
+fn cure_of(outcome: &Outcome, rsc: RscIdx, cause: &Cause) -> Option<String> {
+    let facts = &outcome.facts;
+    match cause {
+        Cause::Location { constraint, .. } if constraint.starts_with("cli-") => {
+            let whose = candidates::wished(outcome, rsc, constraint);
+            Some(format!("resource clear {whose}"))
+        }
+        // A retry cannot succeed.
+        Cause::Failure { rsc, .. } if is_plugin(&cause_text::agent(outcome, *rsc)) => None,
+        Cause::Threshold { rsc, .. } | Cause::Failure { rsc, .. } => {
+            Some(format!("resource cleanup {}", facts.rscs[*rsc].xml_id))
+        }
+        _ => None,
+    }
+}
+
+fn is_plugin(agent: &AgentName) -> bool {
+    agent.is_fencing() && glue_plugins::instead(&agent.kind).is_some()
+}
+
+pub(super) fn of_node(
+    outcome: &Outcome,
+    rsc: RscIdx,
+    node: NodeIdx,
+    score: Option<Score>,
+) -> OfNode {
+    let found = contributions(outcome, rsc, node);
+    let name = cause_text::name(outcome, node).to_owned();
+    let hindrance = hindrance(outcome, node);
+    let fenced = hindrance.and_then(|_| why_fenced(outcome, node));
+    // Ignore a ban that is not reflected in the final score. Capacity is the exception: it is
+    // checked after scores are final.
+    let ended_banned = score.is_none_or(Score::is_minus_infinite);
+    let banned = bans(outcome, rsc, node)
+        .into_iter()
+        .find(|found| ended_banned || matches!(found.cause, Cause::Capacity { .. }));
+    let obstacle = match (hindrance, banned) {
+        (Some(it), _) => {
+            let cure = it.cure.map(|cure| format!("{cure} {name}"));
+            let fenced = fenced.map(|why| format!("it must be fenced: {why}"));
+            Some((fenced.unwrap_or_else(|| it.why.to_owned()), cure))
+        }
+        (None, Some(found)) => Some((
+            cause_text::contribution(outcome, found, rsc),
+            cure_of(outcome, rsc, &found.cause),
+        )),
+        (None, None) => None,
+    };
+    let mut lines: Vec<(Score, String, Value)> = Vec::new();
+    let base = outcome.causes.nodes.iter();
+    for (_, score, cause) in base.filter(|(on, ..)| *on == node && hindrance.is_none()) {
+        let told = cause_text::cause(outcome, cause);
+        lines.push((*score, told, cause_text::cause_json(outcome, cause)));
+    }
+    for found in found {
+        let line = (
+            found.score,
+            cause_text::contribution(outcome, found, rsc),
+            cause_text::cause_json(outcome, &found.cause),
+        );
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    OfNode {
+        name,
+        score,
+        hindrance,
+        contributions: lines,
+        obstacle,
+        has_one: hindrance.is_none()
+            && banned.is_some_and(|it| {
+                let limits = ["clone-node-max", "replicas-per-host"];
+                matches!(it.cause, Cause::Meta { name, .. } if limits.contains(&name))
+            }),
+    }
+}
+
+/// Formats the obstacles, grouping nodes with the same reason.
+pub(super) fn obstacles(nodes: &[OfNode]) -> String {
+    let mut groups: Vec<(&str, String, Vec<&OfNode>)> = Vec::new();
+    for node in nodes {
+        let Some((why, cure)) = &node.obstacle else {
+            continue;
+        };
+        let cure = cure
+            .as_ref()
+            .map(|cure| format!(" (`crm {cure}` resolves this)"));
+        let cure = cure.unwrap_or_default();
+        let why = why.split(cause_text::LAST_AT).next().unwrap_or(why);
+        match groups.iter_mut().find(|it| it.0 == why && it.1 == cure) {
+            Some((.., alike)) => alike.push(node),
+            None => groups.push((why, cure, vec![node])),
+        }
+    }
+    let told = |(why, cure, alike): &(&str, String, Vec<&OfNode>)| {
+        let names: Vec<&str> = alike.iter().map(|node| node.name.as_str()).collect();
+        // Include the failure time only for a single node.
+        let alone = alike[0].obstacle.as_ref().filter(|_| alike.len() == 1);
+        let why = alone.map_or(*why, |(why, _)| why);
+        format!("{}: {why}{cure}", names.join(", "))
+    };
+    let all: Vec<String> = groups.iter().map(told).collect();
+    if all.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", all.join("; "))
+    }
+}

@@ -1,0 +1,328 @@
+//! Explains a resource's placement: a short text summary, or JSON for each primitive.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::{
+    Asked, cause_text,
+    node_scores::{OfNode, obstacles, of_node},
+    planned_outcome, root_cause,
+    suggestions::Trials,
+    summary,
+};
+use crate::{
+    policy::{
+        NodeIdx, Outcome, RscIdx,
+        causes::{ActionCause, Effect, ScoreLine},
+    },
+    terms::Score,
+};
+
+/// Maximum number of lines in an explanation, excluding the score table.
+const LINES: usize = 15;
+
+/// Explanation of a resource, in display order.
+pub struct Story {
+    /// Planned outcome, root cause and fix.
+    pub head: String,
+    /// Further details, one sentence each.
+    pub more: Vec<String>,
+    /// Alternative commands and their effects, each verified on a copy of the CIB.
+    pub changes: Vec<(String, String)>,
+}
+
+/// A node's score for a primitive.
+pub struct Candidate {
+    /// Node name.
+    pub node: String,
+    /// Whether the resource is placed on this node.
+    pub chosen: bool,
+    /// Final score; `None` if the node was not considered.
+    pub score: Option<String>,
+    /// Node state that prevents all resources from running.
+    pub hindrance: Option<&'static str>,
+    /// Score contributions and their causes.
+    pub made_of: Vec<(String, String)>,
+}
+
+/// Explains a resource, including its members.
+pub fn story(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Story {
+    let told = summary::of(asked, &mut Trials::of(asked), top, only);
+    let changes = told.changes.iter();
+    Story {
+        changes: changes
+            .map(|change| (change.typed(), change.effect.clone()))
+            .collect(),
+        head: told.head,
+        more: told.more,
+    }
+}
+
+/// Returns the score table of each primitive in a resource, with the primitive's id.
+pub fn tables(asked: &Asked, top: RscIdx) -> Vec<(String, Vec<Candidate>)> {
+    let outcome = &asked.outcome;
+    let leaves = outcome.facts.leaves(top).into_iter();
+    let table = |rsc| {
+        let id = cause_text::id(outcome, rsc).to_owned();
+        (id, candidates(outcome, rsc, None))
+    };
+    leaves.map(table).collect()
+}
+
+/// Formats the explanation as text. With `scores`, appends each primitive's score table.
+pub fn text(asked: &Asked, top: RscIdx, only: Option<NodeIdx>, scores: bool) -> String {
+    let facts = &asked.outcome.facts;
+    let told = story(asked, top, only);
+    let mut lines = vec![told.head];
+    lines.extend(told.more.iter().map(|line| format!("  {line}")));
+    if !told.changes.is_empty() {
+        lines.push("Suggested changes (verified on a copy of the CIB):".to_owned());
+        let changes = told.changes.iter();
+        lines.extend(changes.map(|(typed, effect)| format!("  {typed}   # {effect}")));
+    }
+    lines.truncate(LINES);
+    let mut out = lines.join("\n") + "\n";
+    if scores {
+        for rsc in facts.leaves(top) {
+            out.push_str(&table(&asked.outcome, rsc, only));
+        }
+    }
+    out
+}
+
+/// Formats the explanation as JSON, with one entry per primitive.
+pub fn json(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Value {
+    let mut trials = Trials::of(asked);
+    let leaves = asked.outcome.facts.leaves(top).into_iter();
+    leaves
+        .map(|rsc| as_json(&answer(asked, &mut trials, rsc, only)))
+        .collect()
+}
+
+/// Returns the resource's final score on each node.
+pub(super) fn final_scores(outcome: &Outcome, rsc: RscIdx) -> BTreeMap<NodeIdx, Score> {
+    let of_this = outcome.scores.iter().filter_map(|line| match line {
+        ScoreLine::Assignment {
+            rsc: of,
+            node,
+            score,
+            ..
+        } if *of == rsc => Some((*node, *score)),
+        _ => None,
+    });
+    of_this.collect()
+}
+
+/// Explanation of one primitive.
+struct Answer {
+    rsc: String,
+    running: Vec<String>,
+    role: String,
+    planned: Option<String>,
+    fate: planned_outcome::Fate,
+    told: summary::Told,
+    nodes: Vec<OfNode>,
+    actions: Vec<Value>,
+}
+
+fn answer(asked: &Asked, trials: &mut Trials<'_>, rsc: RscIdx, only: Option<NodeIdx>) -> Answer {
+    let outcome = &asked.outcome;
+    let it = &outcome.facts.rscs[rsc];
+    let name = |node: NodeIdx| cause_text::name(outcome, node).to_owned();
+    let actions = required(outcome, rsc).into_iter();
+    Answer {
+        rsc: it.id.to_string(),
+        running: it.active.iter().map(|node| name(*node)).collect(),
+        role: it.role.to_string(),
+        planned: cause_text::placed(outcome, rsc).map(name),
+        fate: planned_outcome::of(outcome, rsc),
+        told: summary::of(asked, trials, rsc, only),
+        nodes: nodes(outcome, rsc, only),
+        actions: actions.map(|action| action_json(outcome, action)).collect(),
+    }
+}
+
+/// Evaluates all nodes, or just `only`.
+fn nodes(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<OfNode> {
+    let scores = final_scores(outcome, rsc);
+    let all = outcome.facts.node_order.iter();
+    all.filter(|node| only.is_none_or(|only| only == **node))
+        .map(|node| of_node(outcome, rsc, *node, scores.get(node).copied()))
+        .collect()
+}
+
+/// Explains why the resource is not running, without naming it.
+pub(super) fn why_nowhere(outcome: &Outcome, rsc: RscIdx) -> String {
+    if let Some(why) = told_to_stop(outcome, rsc) {
+        return format!("it is disabled ({why})");
+    }
+    let facts = &outcome.facts;
+    if facts.options.fencing_enabled && !facts.fence_device_known {
+        return "fencing is on, but there is no fence device".to_owned();
+    }
+    if facts.rscs[rsc].flags.blocked {
+        let mut handled = facts.handled.iter();
+        let why = handled.find(|(whose, ..)| *whose == rsc);
+        let why = why.map(|(.., how)| cause_text::cause(outcome, how));
+        return why.unwrap_or_else(|| "an unrecoverable failure blocks it".to_owned());
+    }
+    let placed = cause_text::placed(outcome, rsc);
+    if let Some(target) = placed.filter(|_| !planned_outcome::arrives(outcome, rsc)) {
+        let why = root_cause::of(outcome, rsc, rsc).map(|root| root.why);
+        let why = why.unwrap_or_else(|| "it can't be started now".to_owned());
+        return format!(
+            "it should run on {}: {why}",
+            cause_text::name(outcome, target)
+        );
+    }
+    if let Some(target) = placed {
+        return format!(
+            "it is to be started on {}",
+            cause_text::name(outcome, target)
+        );
+    }
+    format!(
+        "no node may run it{}",
+        obstacles(&nodes(outcome, rsc, None))
+    )
+}
+
+/// Returns the resource's required actions.
+pub(super) fn required(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCause> {
+    let all = outcome.causes.actions.iter();
+    all.filter(|action| {
+        let whom = outcome.whom(action.action);
+        action.required && whom.is_some_and(|whom| whom.rsc == Some(rsc))
+    })
+    .collect()
+}
+
+/// Formats an action and its causes as JSON.
+pub(super) fn action_json(outcome: &Outcome, action: &ActionCause) -> Value {
+    let whom = outcome.whom(action.action);
+    let because = |effect: Effect| -> Vec<Value> {
+        let own = action.causes.iter().filter(|it| it.0 == effect);
+        let own = own.map(|(_, cause)| cause_text::cause_json(outcome, cause));
+        let others = outcome.causes.consequences.iter();
+        let others = others.filter(|it| it.action == action.action && it.effect == effect);
+        let others = others.map(|it| {
+            json!({
+                "action": it.by.0,
+                "cause": cause_text::action(outcome, it.by),
+                "constraint": it.constraint.as_deref(),
+            })
+        });
+        let mut all: Vec<Value> = Vec::new();
+        for one in own.chain(others) {
+            if !all.contains(&one) {
+                all.push(one);
+            }
+        }
+        all
+    };
+    json!({
+        "number": action.action.0,
+        "task": whom.as_ref().map(|whom| whom.task.to_string()),
+        "resource": whom.as_ref().and_then(|whom| whom.rsc).map(|rsc| cause_text::id(outcome, rsc)),
+        "node": whom.as_ref().and_then(|whom| whom.node).map(|node| cause_text::name(outcome, node)),
+        "interval_ms": whom.as_ref().map(|whom| whom.interval_ms),
+        "runnable": action.runnable,
+        "reason": action.reason.as_deref(),
+        "required_by": because(Effect::Required),
+        "blocked_by": because(Effect::Blocked),
+    })
+}
+
+/// Returns the setting that keeps the resource stopped, if any.
+fn told_to_stop(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
+    if outcome.facts.options.stop_all_resources {
+        return Some("stop-all-resources=true".to_owned());
+    }
+    let whose = root_cause::told_to_stop(outcome, rsc)?;
+    Some(if whose == rsc {
+        "target-role=Stopped".to_owned()
+    } else {
+        format!("target-role=Stopped of {}", cause_text::id(outcome, whose))
+    })
+}
+
+fn as_json(answer: &Answer) -> Value {
+    let mut spoken = vec![answer.told.head.as_str()];
+    spoken.extend(answer.told.more.iter().map(String::as_str));
+    let spoken = spoken.join(" ");
+    json!({
+        "resource": answer.rsc,
+        "running_on": answer.running,
+        "role": answer.role,
+        "planned_on": answer.planned,
+        "sentence": answer.told.sentence,
+        "answer": spoken,
+        "plan": {
+            "action": answer.fate.does.name(),
+            "blocked": answer.fate.blocked,
+        },
+        "cause": answer.told.root.as_ref().map(|root| &root.why),
+        "by_way_of": answer.told.root.as_ref().map(|root| &root.way),
+        "time": answer.told.times,
+        "nodes": answer.nodes.iter().map(|node| json!({
+            "node": node.name,
+            "score": node.score.map(|score| score.to_string()),
+            "hindrance": node.hindrance.map(|it| it.why),
+            "obstacle": node.obstacle.as_ref().map(|(why, _)| why),
+            "ended_by": node.obstacle.as_ref().and_then(|(_, cure)| cure.as_ref()).map(|cure| format!("crm {cure}")),
+            "contributions": node.contributions.iter().map(|(score, _, cause)| {
+                let mut value = cause.clone();
+                value["score"] = score.to_string().into();
+                value
+            }).collect::<Vec<_>>(),
+        })).collect::<Vec<_>>(),
+        "actions": answer.actions,
+        "to_change_it": answer.told.all_changes.iter().map(|change| json!({
+            "commands": change.commands.iter().map(|command| format!("crm {command}")).collect::<Vec<_>>(),
+            "effect": change.effect,
+        })).collect::<Vec<_>>(),
+    })
+}
+
+/// Returns each node's score for a primitive, with its contributions.
+fn candidates(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<Candidate> {
+    let planned = cause_text::placed(outcome, rsc).map(|node| cause_text::name(outcome, node));
+    let candidate = |node: OfNode| Candidate {
+        chosen: planned == Some(node.name.as_str()),
+        score: node.score.map(|score| score.to_string()),
+        hindrance: node.hindrance.map(|it| it.why),
+        made_of: node
+            .contributions
+            .into_iter()
+            .map(|(score, cause, _)| {
+                let score = score.to_string();
+                let sign = if score.starts_with('-') { "" } else { "+" };
+                (format!("{sign}{score}"), cause)
+            })
+            .collect(),
+        node: node.name,
+    };
+    let nodes = nodes(outcome, rsc, only).into_iter();
+    nodes.map(candidate).collect()
+}
+
+fn table(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> String {
+    let candidates = candidates(outcome, rsc, only);
+    let widths = candidates.iter().map(|it| it.node.len());
+    let width = widths.max().unwrap_or(0).max(4);
+    let id = cause_text::id(outcome, rsc);
+    let mut out = format!("\n{:width$}  {:>9}  because ({id})\n", "node", "score");
+    for it in &candidates {
+        let mark = if it.chosen { "  <- chosen" } else { "" };
+        let score = it.score.as_deref().unwrap_or("-");
+        let hindrance = it.hindrance.unwrap_or_default();
+        let line = format!("{:width$}  {score:>9}  {hindrance}{mark}", it.node);
+        out.push_str(line.trim_end());
+        out.push('\n');
+        for (score, cause) in &it.made_of {
+            out.push_str(&format!("{:width$}  {:>9}    {score} {cause}\n", "", ""));
+        }
+    }
+    out
+}

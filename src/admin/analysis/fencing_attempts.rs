@@ -1,0 +1,145 @@
+//! Lost nodes that are not yet fenced: the number of attempts, the last error and the remedy. A
+//! lost node's resources are not recovered until it is proven to be off.
+
+use crate::{
+    fencer::State,
+    policy::{
+        NodeIdx,
+        facts::{Facts, NodeKind},
+    },
+    show::Fencing,
+    terms::DateTime,
+};
+
+/// Fencing attempts for one lost node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Shots {
+    /// Name of the node.
+    pub(crate) node: String,
+    /// Number of failed attempts since the node was last fenced.
+    pub(crate) failed: usize,
+    /// Error and time of the last failed attempt.
+    pub(crate) last: Option<(String, i64)>,
+}
+
+impl Shots {
+    /// Returns the attempts for every offline node that must be fenced.
+    pub(crate) fn all(facts: &Facts, fencing: &Fencing) -> Vec<Self> {
+        let nodes = facts.node_order.iter().copied();
+        nodes
+            .filter_map(|node| Self::of(facts, node, fencing))
+            .collect()
+    }
+
+    /// Returns the attempts for this node, if it is offline and must be fenced.
+    pub fn of(facts: &Facts, node: NodeIdx, fencing: &Fencing) -> Option<Self> {
+        let it = &facts.nodes[node];
+        if !it.unclean || it.online || facts.node_kind(node) != NodeKind::Cluster {
+            return None;
+        }
+        let about = |record: &&crate::fencer::Record| record.target == it.name;
+        let mut ended: Vec<_> = fencing
+            .records()
+            .iter()
+            .filter(about)
+            .filter(|record| matches!(record.state, State::Done | State::Failed))
+            .collect();
+        ended.sort_by_key(|record| std::cmp::Reverse(record.completed_ms));
+        let failures: Vec<_> = ended
+            .into_iter()
+            .take_while(|record| record.state == State::Failed)
+            .collect();
+        let last = failures.first().map(|newest| {
+            let why = newest.reason.clone();
+            let at_s = newest.completed_ms.unwrap_or_default() / 1000;
+            (why.unwrap_or_else(|| "no reason given".into()), at_s)
+        });
+        Some(Self {
+            node: it.name.to_string(),
+            failed: failures.len(),
+            last,
+        })
+    }
+
+    /// Describes the failed attempts; `None` if there are none.
+    pub fn failures(&self) -> Option<String> {
+        let (why, at_s) = self.last.as_ref()?;
+        let times = match self.failed {
+            1 => "once".to_owned(),
+            n => format!("{n} times"),
+        };
+        let at = DateTime::from_epoch(*at_s);
+        Some(format!(
+            "fencing it has failed {times}, last at {at}: {why}"
+        ))
+    }
+
+    /// Returns the hint for confirming the fencing manually.
+    pub(crate) fn way_out(&self) -> String {
+        let node = &self.node;
+        format!("If {node} is definitely off, confirm it: `crm node clearstate {node}`")
+    }
+
+    /// Returns the failures and the hint as sentences.
+    pub(crate) fn told(&self) -> Option<String> {
+        let failures = self.failures()?;
+        let failures = failures.replacen("fencing it", &format!("Fencing {}", self.node), 1);
+        Some(format!(
+            "{}. {}.",
+            failures.trim_end_matches('.'),
+            self.way_out()
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cib::Cib;
+    use crate::fencer::{Action, OpId, Record};
+    use crate::ops::facts::facts_of;
+    use crate::xml::Limits;
+
+    fn record(number: u64, state: State) -> Record {
+        Record {
+            op: OpId {
+                owner: "a".into(),
+                incarnation: 1,
+                number,
+            },
+            target: "b".into(),
+            action: Action::Reboot,
+            origin: "a".into(),
+            client: "t".into(),
+            delegate: None,
+            completed_ms: Some(i64::try_from(number).expect("small") * 1000),
+            state,
+            reason: Some(format!("no answer {number}")),
+        }
+    }
+
+    #[test]
+    fn counts_failures_since_last_successful_fencing() {
+        let text = r#"<cib validate-with="pacemaker-4.0"><configuration><crm_config/><nodes><node id="1" uname="a"/><node id="2" uname="b"/></nodes><resources/><constraints/></configuration><status>
+            <node_state id="1" uname="a" in_ccm="9" crmd="9" join="member" expected="member"/>
+            <node_state id="2" uname="b" in_ccm="0" crmd="0" join="down" expected="member"/></status></cib>"#;
+        let facts = facts_of(&Cib::parse(text, &Limits::CIB).expect("a CIB"));
+        let of = |records: &[Record]| Shots::all(&facts, &Fencing::new(records.to_vec()));
+        let none = of(&[]);
+        assert_eq!((none.len(), none[0].failures()), (1, None));
+        let known = [
+            record(3, State::Failed),
+            record(1, State::Failed),
+            record(2, State::Done),
+            record(4, State::Failed),
+            record(5, State::Executing),
+        ];
+        let found = of(&known);
+        assert_eq!((found[0].node.as_str(), found[0].failed), ("b", 2));
+        let told = found[0].told().expect("it failed");
+        assert_eq!(
+            told,
+            "Fencing b has failed 2 times, last at 1970-01-01 00:00:04Z: no answer 4. If b is definitely off, confirm it: `crm node clearstate b`."
+        );
+    }
+}

@@ -1,0 +1,135 @@
+//! Simulates transitions on a copy of the CIB, one after another, until the cluster converges.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    graph::ActionKind,
+    ops::plan,
+    policy::{Input, Outcome, facts::Facts, schedule},
+    simulate::{self, Draft, Known},
+    terms::Role,
+    xml::Element,
+};
+
+/// Maximum number of transitions before the cluster is considered not to converge.
+const ROUNDS: usize = 12;
+
+/// Active nodes and roles of each primitive, keyed by configured id.
+pub type Standing = BTreeMap<String, BTreeMap<String, Role>>;
+
+/// One simulated transition.
+#[derive(Debug)]
+pub struct Round {
+    /// The policy engine's result.
+    pub(crate) outcome: Outcome,
+}
+
+impl Round {
+    /// Returns the transition's summary lines.
+    pub fn deeds(&self) -> Vec<String> {
+        plan::summary(&self.outcome)
+    }
+}
+
+/// Result of a simulation.
+#[derive(Debug)]
+pub struct Played {
+    /// Initial placement.
+    pub standing: Standing,
+    /// The transitions that had actions.
+    pub rounds: Vec<Round>,
+    /// The final policy engine result.
+    pub(crate) last: Outcome,
+    /// Final placement.
+    pub ends: Standing,
+    /// Final CIB.
+    pub(crate) cib: Element,
+    /// Whether the cluster converged.
+    pub(crate) settled: bool,
+}
+
+impl Played {
+    /// Returns the number of actions, excluding pseudo actions.
+    pub(crate) fn actions(&self) -> usize {
+        let graphs = self.rounds.iter().map(|round| &round.outcome.graph);
+        graphs
+            .flat_map(|graph| graph.actions())
+            .filter(|action| action.kind != ActionKind::Pseudo)
+            .count()
+    }
+
+    /// Continues the simulation with the configuration of another CIB.
+    pub(crate) fn then(mut self, next: &Element, input: &Input) -> Result<Self, simulate::Error> {
+        if let Some(configuration) = next.child("configuration") {
+            *self.cib.child_or_new("configuration") = configuration.clone();
+        }
+        let mut played = play(&self.cib, input)?;
+        self.rounds.append(&mut played.rounds);
+        Ok(Self {
+            standing: self.standing,
+            rounds: self.rounds,
+            ..played
+        })
+    }
+
+    /// Returns the first policy engine result, which describes the initial state.
+    pub(crate) fn first(&self) -> &Outcome {
+        self.rounds
+            .first()
+            .map_or(&self.last, |round| &round.outcome)
+    }
+}
+
+/// Returns the current placement.
+pub fn standing(facts: &Facts) -> Standing {
+    let mut found = Standing::new();
+    for rsc in facts.rscs.iter().filter(|rsc| rsc.is_primitive()) {
+        let nodes = found.entry(rsc.xml_id.to_string()).or_default();
+        for node in &rsc.active {
+            nodes.insert(facts.nodes[*node].name.to_string(), rsc.role);
+        }
+    }
+    found
+}
+
+/// Whether the resource is an orphan: removed from the configuration but still active.
+pub(crate) fn is_left_over(facts: &Facts, rsc: &str) -> bool {
+    let all = facts.rscs.iter();
+    let mut alike = all.filter(|it| it.xml_id.as_str() == rsc);
+    // In a clone, instances beyond `clone-max` can be orphans on their own.
+    alike.all(|it| it.flags.removed)
+}
+
+/// Runs the simulation.
+pub fn play(cib: &Element, input: &Input) -> Result<Played, simulate::Error> {
+    let mut cib = cib.clone();
+    let mut rounds: Vec<Round> = Vec::new();
+    let (last, settled) = loop {
+        let outcome = schedule(&cib, input);
+        // Pseudo actions change nothing: with utilization, some are in every graph.
+        let idle = outcome
+            .graph
+            .actions()
+            .all(|action| action.kind == ActionKind::Pseudo);
+        if idle {
+            break (outcome, true);
+        }
+        if rounds.len() == ROUNDS {
+            break (outcome, false);
+        }
+        let mut draft = Draft::new(&cib, input.now_s);
+        draft.forgets = true;
+        simulate::execute(&outcome.graph, &mut draft, &Known::of(&outcome.facts), &[])?;
+        cib = draft.cib().clone();
+        rounds.push(Round { outcome });
+    };
+    let first = rounds.first().map_or(&last, |round| &round.outcome);
+    Ok(Played {
+        standing: standing(&first.facts),
+        ends: standing(&last.facts),
+        rounds,
+        last,
+        cib,
+        settled,
+    })
+}

@@ -1,0 +1,276 @@
+//! Failure drill: simulates the loss of nodes. The loss is written to a copy of the CIB as the
+//! coordinator would write it, and the resulting transitions are simulated. Each resource survives,
+//! moves, or is lost for a stated reason.
+
+use std::collections::BTreeMap;
+
+use super::{
+    converge::{Played, Standing, play},
+    durations::Times,
+    outage::{Interruption, interruptions_after},
+};
+use crate::{
+    analysis::explain,
+    policy::{
+        Input, Outcome,
+        facts::{self, Facts, options::PlacementStrategy},
+    },
+    simulate::{self, Draft},
+    terms::Role,
+    xml::Element,
+};
+
+/// A failure scenario.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure {
+    /// Display name.
+    pub name: String,
+    /// The nodes that fail together.
+    pub nodes: Vec<String>,
+    /// Whether the remaining nodes have quorum; `None` when working on a file.
+    pub quorate: Option<bool>,
+}
+
+/// Outcome for one primitive.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Fate {
+    /// Unaffected.
+    Stays,
+    /// Some instances are lost and others remain.
+    Fewer {
+        /// Nodes on which it still runs.
+        on: Vec<String>,
+        /// Number of instances before the failure.
+        before: usize,
+    },
+    /// Recovered on other nodes.
+    Moves {
+        /// Nodes before the failure.
+        from: Vec<String>,
+        /// Nodes after recovery.
+        to: Vec<String>,
+    },
+    /// Promoted on other nodes.
+    Promotes {
+        /// Nodes on which it is promoted after recovery.
+        on: Vec<String>,
+    },
+    /// Still running, but with no promoted instance.
+    Unpromoted {
+        /// Nodes on which it still runs.
+        on: Vec<String>,
+    },
+    /// No longer running.
+    Lost {
+        /// Reason why it is not recovered.
+        why: String,
+    },
+}
+
+impl Fate {
+    /// Whether the resource or its promoted role is lost.
+    pub fn is_lost(&self) -> bool {
+        matches!(self, Fate::Lost { .. } | Fate::Unpromoted { .. })
+    }
+}
+
+/// Remaining capacity: node, utilization attribute, remaining amount and total.
+pub(crate) type Left = (String, String, i64, i64);
+
+/// Result of a drill.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Verdict {
+    /// The simulated failure.
+    pub failure: Failure,
+    /// Outcome for each primitive that was running.
+    pub fates: Vec<(String, Fate)>,
+    /// Downtime of the affected resources.
+    pub interruptions: Vec<Interruption>,
+    /// Nodes that are fenced.
+    pub fenced: Vec<String>,
+    /// Remaining capacities, if the placement strategy uses them.
+    pub capacity: Vec<Left>,
+    /// When the recovery of each primitive on the failed nodes begins.
+    pub waits: std::collections::BTreeMap<String, crate::analysis::takeover::Wait>,
+}
+
+impl Verdict {
+    /// Returns the lost resources.
+    pub fn lost(&self) -> impl Iterator<Item = &str> {
+        let lost = self.fates.iter().filter(|(_, fate)| fate.is_lost());
+        lost.map(|(rsc, _)| rsc.as_str())
+    }
+}
+
+/// Simulates a failure.
+pub fn drill(cib: &Element, failure: &Failure, input: &Input) -> Result<Verdict, simulate::Error> {
+    let before = facts::read(cib, input);
+    let standing = super::converge::standing(&before);
+    let times = Times::of(cib);
+    let survivors = before
+        .nodes
+        .iter()
+        .filter(|node| node.online && !failure.nodes.iter().any(|lost| node.name == **lost));
+    let mut survivors: Vec<(String, String)> = survivors
+        .map(|node| (node.id.to_string(), node.name.to_string()))
+        .collect();
+    survivors.sort();
+    let Some((coordinator, _)) = survivors.first() else {
+        return Ok(nothing_left(failure, &standing));
+    };
+    // Without a fence device the policy engine schedules nothing, and each node stops its resources
+    // when its run lease expires.
+    let fences = before.options.fencing_enabled
+        && (before.fence_device_known || failure.quorate != Some(false));
+    let alone = before.options.fencing_enabled && !fences;
+    let alone = alone.then(|| without_fencing(cib));
+    let cib = alone.as_ref().unwrap_or(cib);
+    let mut draft = Draft::new(cib, input.now_s);
+    draft.set("dc-uuid", coordinator);
+    for node in &failure.nodes {
+        if fences {
+            draft.set_membership(node, false, true)?;
+        } else {
+            // Without fencing, the loss is written once it is proven, and the node's state is
+            // discarded.
+            draft.take_down(node, None)?;
+        }
+    }
+    let input = Input {
+        quorum: failure.quorate.or(input.quorum),
+        ..input.clone()
+    };
+    let played = play(draft.cib(), &input)?;
+    let fates = standing
+        .iter()
+        .filter(|(rsc, nodes)| !nodes.is_empty() && !super::converge::is_left_over(&before, rsc))
+        .map(|(rsc, nodes)| (rsc.clone(), fate(rsc, nodes, &played, failure)));
+    Ok(Verdict {
+        failure: failure.clone(),
+        fates: fates.collect(),
+        interruptions: interruptions_after(&failure.nodes, &standing, &played.rounds, &times),
+        fenced: fenced(&played),
+        capacity: capacity(&played.last),
+        waits: Default::default(),
+    })
+}
+
+/// Returns a copy of the CIB with fencing disabled.
+fn without_fencing(cib: &Element) -> Element {
+    const OPTION: &str = "stonith-enabled";
+    let mut cib = cib.clone();
+    let options = cib.child_or_new("configuration").child_or_new("crm_config");
+    for set in options.children_mut() {
+        let pairs = set.children_mut();
+        let known = pairs.filter(|pair| pair.get("name") == Some(OPTION));
+        known.for_each(|pair| pair.set("value", "false"));
+    }
+    // Fencing is enabled by default. The last set has the lowest precedence.
+    let pair = Element::new("nvpair")
+        .with("id", "drill-fencing")
+        .with("name", OPTION)
+        .with("value", "false");
+    let set = Element::new("cluster_property_set").with("id", "drill");
+    options.push(set.with_child(pair));
+    cib
+}
+
+fn nothing_left(failure: &Failure, standing: &Standing) -> Verdict {
+    let ran = standing.iter().filter(|(_, nodes)| !nodes.is_empty());
+    let why = "no node is left".to_owned();
+    Verdict {
+        waits: Default::default(),
+        failure: failure.clone(),
+        fates: ran
+            .map(|(rsc, _)| (rsc.clone(), Fate::Lost { why: why.clone() }))
+            .collect(),
+        interruptions: Vec::new(),
+        fenced: Vec::new(),
+        capacity: Vec::new(),
+    }
+}
+
+fn names(nodes: &BTreeMap<String, Role>, promoted: bool) -> Vec<String> {
+    let wanted = nodes
+        .iter()
+        .filter(|(_, role)| !promoted || **role == Role::Promoted);
+    wanted.map(|(node, _)| node.clone()).collect()
+}
+
+fn fate(rsc: &str, before: &BTreeMap<String, Role>, played: &Played, failure: &Failure) -> Fate {
+    let mut after = played.ends.get(rsc).cloned().unwrap_or_default();
+    // Until the loss can be proven, the cluster considers the resource active on the lost node.
+    let listed = after.len();
+    after.retain(|node, _| !failure.nodes.contains(node));
+    let (from, to) = (names(before, false), names(&after, false));
+    if to.is_empty() {
+        let why = match (listed, failure.quorate) {
+            (_, Some(false)) if from.iter().all(|node| failure.nodes.contains(node)) => {
+                "no quorum is left to start it elsewhere".to_owned()
+            }
+            (_, Some(false)) => "no quorum is left, so it is stopped too".to_owned(),
+            (0, _) => explain::why_nowhere(&played.last, rsc),
+            _ => "its node cannot be proven to be off".to_owned(),
+        };
+        return Fate::Lost { why };
+    }
+    let (was, is) = (names(before, true), names(&after, true));
+    match (was.is_empty(), is.is_empty()) {
+        (false, true) => return Fate::Unpromoted { on: to },
+        (false, false) if was != is => return Fate::Promotes { on: is },
+        _ => {}
+    }
+    if from == to {
+        Fate::Stays
+    } else if from.len() > 1 && to.iter().all(|node| from.contains(node)) {
+        Fate::Fewer {
+            on: to,
+            before: from.len(),
+        }
+    } else {
+        Fate::Moves { from, to }
+    }
+}
+
+fn fenced(played: &Played) -> Vec<String> {
+    let graphs = played.rounds.iter().map(|round| &round.outcome.graph);
+    let actions = graphs.flat_map(|graph| graph.actions());
+    let mut nodes: Vec<String> = actions
+        .filter(|action| action.kills_node())
+        .filter_map(|action| Some(action.node.as_ref()?.name.to_string()))
+        .collect();
+    nodes.sort();
+    nodes.dedup();
+    nodes
+}
+
+/// Returns each node's remaining capacity once all planned resources run.
+fn capacity(outcome: &Outcome) -> Vec<Left> {
+    let facts: &Facts = &outcome.facts;
+    if facts.options.placement_strategy == PlacementStrategy::Default {
+        return Vec::new();
+    }
+    let mut left = Vec::new();
+    for index in &facts.node_order {
+        let node = &facts.nodes[*index];
+        if !node.online || node.standby {
+            continue;
+        }
+        for (what, text) in node.utilization.iter() {
+            let all = number(text);
+            let used: i64 = facts
+                .rscs
+                .iter()
+                .filter(|rsc| rsc.is_primitive() && rsc.active.contains(index))
+                .filter_map(|rsc| rsc.utilization.get(what))
+                .map(number)
+                .sum();
+            left.push((node.name.to_string(), what.to_owned(), all - used, all));
+        }
+    }
+    left
+}
+
+fn number(text: &str) -> i64 {
+    text.trim().parse().unwrap_or(0)
+}

@@ -1,0 +1,226 @@
+//! Guard rails: warnings about consequences of a change that an operator may not expect. They are
+//! not errors, and the operator can proceed.
+
+use std::fmt;
+
+use super::converge::{Played, Standing, is_left_over};
+use crate::{
+    analysis::explain,
+    policy::{
+        emit::SummaryLine,
+        facts::{Facts, options::QuorumPolicy},
+    },
+    terms::Role,
+    xml::Element,
+};
+
+/// A warning about a change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Rail {
+    /// A running resource will not run anywhere.
+    Nowhere {
+        /// Id of the primitive.
+        rsc: String,
+        /// Number of instances that were running.
+        instances: usize,
+        /// The reason, as given by `crm explain`.
+        why: String,
+    },
+    /// A resource will lose its last promoted instance.
+    NonePromoted {
+        /// Id of the primitive.
+        rsc: String,
+    },
+    /// A running resource is deleted from the configuration.
+    DeletesRunning {
+        /// Id of the primitive.
+        rsc: String,
+        /// Nodes on which it runs.
+        nodes: Vec<String>,
+        /// Whether it is stopped; otherwise it keeps running unmanaged.
+        stopped: bool,
+    },
+    /// A node is fenced.
+    Fences {
+        /// Name of the node.
+        node: String,
+        /// Reason for fencing.
+        why: String,
+    },
+    /// Fencing is disabled.
+    FencingOff,
+    /// Neither fencing nor quorum prevents two partitions from running the same resources.
+    SplitBrain {
+        /// Value of `no-quorum-policy`.
+        policy: String,
+    },
+    /// Maintenance mode is enabled.
+    Maintenance,
+    /// The cluster does not converge.
+    NeverSettles,
+}
+
+impl Rail {
+    /// Returns the machine-readable kind.
+    pub(crate) fn kind(&self) -> &'static str {
+        match self {
+            Rail::Nowhere { .. } => "runs-nowhere",
+            Rail::NonePromoted { .. } => "none-promoted",
+            Rail::DeletesRunning { .. } => "deletes-running",
+            Rail::Fences { .. } => "fences",
+            Rail::FencingOff => "fencing-off",
+            Rail::SplitBrain { .. } => "split-brain",
+            Rail::Maintenance => "maintenance",
+            Rail::NeverSettles => "never-settles",
+        }
+    }
+}
+
+impl fmt::Display for Rail {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Rail::Nowhere {
+                rsc,
+                instances,
+                why,
+            } => {
+                let what = match instances {
+                    1 => format!("stops {rsc}, which runs nowhere afterwards"),
+                    n => format!("stops the last of {n} instances of {rsc}"),
+                };
+                write!(f, "{what}: {why}")
+            }
+            Rail::NonePromoted { rsc } => {
+                write!(f, "{rsc} has no promoted instance afterwards")
+            }
+            Rail::DeletesRunning {
+                rsc,
+                nodes,
+                stopped,
+            } => {
+                let nodes = nodes.join(" and ");
+                let then = if *stopped {
+                    "it is stopped"
+                } else {
+                    "it keeps running there, unmanaged"
+                };
+                write!(f, "deletes {rsc}, which runs on {nodes}: {then}")
+            }
+            Rail::Fences { node, why } if why.is_empty() => write!(f, "fences {node}"),
+            Rail::Fences { node, why } => write!(f, "fences {node}: {why}"),
+            Rail::FencingOff => f.write_str(
+                "turns fencing off: resources of a lost node are started elsewhere without proof \
+                 that the node is dead",
+            ),
+            Rail::SplitBrain { policy } => write!(
+                f,
+                "neither fencing nor quorum is left (stonith-enabled=false with \
+                 no-quorum-policy={policy}): after a network partition, both sides run the same \
+                 resources"
+            ),
+            Rail::Maintenance => {
+                f.write_str("maintenance mode: nothing is monitored, recovered or fenced any more")
+            }
+            Rail::NeverSettles => {
+                f.write_str("the cluster would not converge: its actions undo each other")
+            }
+        }
+    }
+}
+
+/// Returns the warnings that apply with the change but not without it.
+pub(crate) fn newly(without: &Played, with: &Played, new: &Element) -> Vec<Rail> {
+    let mut found = places(without, with, new);
+    found.extend(fenced(without, with));
+    let (old, now) = (&without.first().facts, &with.first().facts);
+    if old.options.fencing_enabled && !now.options.fencing_enabled && now.nodes.len() > 1 {
+        found.push(Rail::FencingOff);
+    }
+    if is_split(now) && !is_split(old) {
+        let policy = now.options.table.get("no-quorum-policy");
+        found.push(Rail::SplitBrain {
+            policy: policy.unwrap_or("ignore").to_owned(),
+        });
+    }
+    if now.options.maintenance_mode && !old.options.maintenance_mode {
+        found.push(Rail::Maintenance);
+    }
+    if without.settled && !with.settled {
+        found.push(Rail::NeverSettles);
+    }
+    found
+}
+
+/// Whether the cluster has several nodes and no protection against split brain.
+fn is_split(facts: &Facts) -> bool {
+    !facts.options.fencing_enabled
+        && facts.options.no_quorum_policy == QuorumPolicy::Ignore
+        && facts.nodes.len() > 1
+}
+
+fn active(standing: &Standing, rsc: &str) -> Vec<String> {
+    let nodes = standing.get(rsc).into_iter().flatten();
+    nodes.map(|(node, _)| node.clone()).collect()
+}
+
+fn promoted(standing: &Standing, rsc: &str) -> bool {
+    let nodes = standing.get(rsc).into_iter().flatten();
+    nodes.into_iter().any(|(_, role)| *role == Role::Promoted)
+}
+
+fn places(without: &Played, with: &Played, new: &Element) -> Vec<Rail> {
+    let resources = new.descend(&["configuration", "resources"]);
+    let configured = |rsc: &str| resources.is_some_and(|all| all.find_id(rsc).is_some());
+    let mut found = Vec::new();
+    for rsc in without.standing.keys() {
+        let (now, then) = (active(&without.standing, rsc), active(&with.ends, rsc));
+        let stays_without = !active(&without.ends, rsc).is_empty();
+        if now.is_empty() || !stays_without || is_left_over(&without.first().facts, rsc) {
+            continue;
+        }
+        if !configured(rsc) {
+            found.push(Rail::DeletesRunning {
+                rsc: rsc.clone(),
+                nodes: now,
+                stopped: then.is_empty(),
+            });
+        } else if then.is_empty() {
+            found.push(Rail::Nowhere {
+                rsc: rsc.clone(),
+                instances: now.len(),
+                why: explain::why_nowhere(&with.last, rsc),
+            });
+        } else if promoted(&without.standing, rsc)
+            && promoted(&without.ends, rsc)
+            && !promoted(&with.ends, rsc)
+        {
+            found.push(Rail::NonePromoted { rsc: rsc.clone() });
+        }
+    }
+    found
+}
+
+/// Returns the fenced nodes, with reasons.
+fn fencings(played: &Played) -> Vec<(String, String)> {
+    let lines = played
+        .rounds
+        .iter()
+        .flat_map(|round| &round.outcome.summary);
+    lines
+        .filter_map(|line| match line {
+            SummaryLine::Node {
+                word, text, reason, ..
+            } if word.starts_with("Fence") => Some((text.clone(), reason.to_string())),
+            _ => None,
+        })
+        .collect()
+}
+
+fn fenced(without: &Played, with: &Played) -> Vec<Rail> {
+    let anyway = fencings(without);
+    fencings(with)
+        .into_iter()
+        .filter(|(node, _)| !anyway.iter().any(|(known, _)| known == node))
+        .map(|(node, why)| Rail::Fences { node, why })
+        .collect()
+}

@@ -1,0 +1,71 @@
+//! Effect of each single-node failure on each service.
+
+use std::collections::BTreeMap;
+
+use super::{Failure, Verdict, drill};
+use crate::{
+    analysis::quorum::Votes, cib::Cib, clock, ops::facts::facts_of, policy::facts::Facts,
+    rpc::ClusterStatus, simulate,
+};
+
+/// Worst case over all single-node failures for one resource.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Prospect {
+    /// Whether the resource survives or is recovered after the loss of any one node.
+    pub survives: bool,
+    /// Longest downtime after the loss is proven; `None` if a step has no recorded duration.
+    pub away_ms: Option<u64>,
+}
+
+/// Returns one failure scenario per online cluster node.
+pub fn single_failures(facts: &Facts, votes: &Votes) -> Vec<Failure> {
+    let there = facts.nodes.iter();
+    let there = there.filter(|node| node.online && !node.pacemaker_remote);
+    let failure = |name: String| {
+        let nodes = vec![name.clone()];
+        Failure {
+            quorate: votes.quorate(&nodes),
+            name,
+            nodes,
+        }
+    };
+    there.map(|node| failure(node.name.to_string())).collect()
+}
+
+/// Runs a drill for each single-node failure.
+pub fn each_loss(
+    cib: &Cib,
+    cluster: Option<&ClusterStatus>,
+) -> Result<Vec<Verdict>, simulate::Error> {
+    let facts = facts_of(cib);
+    let input = clock::input_at(clock::wall_s());
+    let failures = single_failures(&facts, &Votes::of(cluster, &facts));
+    let verdicts = failures.iter();
+    verdicts
+        .map(|failure| drill(cib.root(), failure, &input))
+        .collect()
+}
+
+/// Returns the worst case for each running resource.
+pub fn single_losses(
+    cib: &Cib,
+    cluster: &ClusterStatus,
+) -> Result<BTreeMap<String, Prospect>, simulate::Error> {
+    let mut found: BTreeMap<String, Prospect> = BTreeMap::new();
+    for verdict in each_loss(cib, Some(cluster))? {
+        for (rsc, fate) in &verdict.fates {
+            let away = verdict.interruptions.iter().find(|it| it.rsc == *rsc);
+            let away_ms = away.map_or(Some(0), |it| it.ms.filter(|_| it.known));
+            let prospect = found.entry(rsc.clone()).or_insert(Prospect {
+                survives: true,
+                away_ms: Some(0),
+            });
+            prospect.survives &= !fate.is_lost();
+            prospect.away_ms = prospect
+                .away_ms
+                .zip(away_ms)
+                .map(|(one, other)| one.max(other));
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,18 @@
+//! Analysis of cluster state: problems, explanations and forecasts.
+//!
+//! Inputs: a CIB, and status reports from the daemon and the nodes.
+//! Outputs: findings, explanations and forecasts as data, with their text.
+//! Side effects: runs local agents to read their metadata.
+
+pub mod dashboard;
+pub mod doctor;
+pub mod events;
+pub mod explain;
+pub mod fencing_attempts;
+pub mod forecast;
+pub(crate) mod pending_ops;
+pub mod problems;
+pub mod quorum;
+pub mod service;
+pub mod takeover;
+pub mod validate;

@@ -1,0 +1,289 @@
+//! The problem list of `crm status`. Each entry has a short reason and a command for details,
+//! usually `crm explain`.
+
+use super::{
+    explain::{self, Asked},
+    fencing_attempts::Shots,
+    pending_ops::{self, UnderWay},
+};
+use crate::{
+    cib::Cib,
+    clock,
+    graph::Task,
+    policy::{
+        Input, NodeIdx, Outcome, RscIdx,
+        facts::{Facts, FailedOp, Kind, NodeKind},
+    },
+    rpc::ClusterStatus,
+    show::{self, Entry, Protection},
+    terms::{ExecStatus, OcfExit, OpKey, Role, Verb},
+};
+
+/// One problem.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Trouble {
+    /// The affected object: `node n1`, `resource db` or `cluster`.
+    pub what: String,
+    /// Description of the problem.
+    pub why: String,
+    /// Whether `why` is a full sentence that names the object.
+    pub is_sentence: bool,
+    /// Command that shows details or fixes the problem.
+    pub look: String,
+}
+
+/// Returns all problems: cluster first, then nodes, then resources.
+pub fn troubles(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Trouble> {
+    let mut found = Vec::new();
+    if let Some(cluster) = cluster
+        && !cluster.quorate
+    {
+        found.push(Trouble {
+            what: "cluster".into(),
+            why: "no quorum: too few voters are reachable".into(),
+            is_sentence: false,
+            look: "crm doctor".into(),
+        });
+    }
+    let protections = show::protections(cib, facts);
+    let fencing = show::Fencing::of(cluster);
+    for node in facts.node_order.iter().copied() {
+        let shots = Shots::of(facts, node, &fencing);
+        found.extend(of_node(facts, node, &protections, shots.as_ref()));
+    }
+    // Run the policy engine only if a resource has a problem.
+    let mut planned: Option<Asked> = None;
+    let plan = || {
+        let input = Input {
+            quorum: cluster.map(|cluster| cluster.quorate),
+            ..clock::input_at(clock::wall_s())
+        };
+        Asked::at(cib.clone(), input)
+    };
+    let awaited = pending_ops::awaited(facts, clock::wall_s());
+    for top in facts.top.iter().copied() {
+        let (red, others): (Vec<RscIdx>, Vec<RscIdx>) = shown(facts, top)
+            .into_iter()
+            .partition(|rsc| is_red(facts, *rsc));
+        if !red.is_empty() {
+            let outcome = &planned.get_or_insert_with(plan).outcome;
+            found.extend(of_plan(facts, outcome, top, &red, awaited.as_ref()));
+        }
+        found.extend(others.into_iter().filter_map(|rsc| of_past(facts, rsc)));
+    }
+    found
+}
+
+/// Whether the transition starts this primitive.
+fn starts(outcome: &Outcome, xml_id: &str) -> bool {
+    let mut actions = outcome.graph.actions();
+    actions.any(|action| {
+        let rsc = action.rsc.as_ref();
+        action.task == Task::Resource(Verb::Start) && rsc.is_some_and(|it| it.id.base() == xml_id)
+    })
+}
+
+/// Describes the planned outcome for the unhealthy parts of a resource, using the sentences of
+/// `crm explain`.
+fn of_plan(
+    facts: &Facts,
+    outcome: &Outcome,
+    top: RscIdx,
+    red: &[RscIdx],
+    awaited: Option<&UnderWay>,
+) -> Vec<Trouble> {
+    let same = |rsc: RscIdx| outcome.facts.rsc_by_id(facts.rscs[rsc].id.as_str());
+    let Some(there) = same(top) else {
+        return Vec::new();
+    };
+    let parts: Vec<RscIdx> = red.iter().filter_map(|rsc| same(*rsc)).collect();
+    let whose = match red {
+        [one] => *one,
+        _ => top,
+    };
+    let whose = &facts.rscs[whose].xml_id;
+    let awaited = awaited.filter(|_| starts(outcome, whose.as_str()));
+    let waits = awaited.map_or(String::new(), |it| format!("; this waits for {it}"));
+    let told = explain::about(outcome, there, &parts).into_iter();
+    told.map(|sentence| Trouble {
+        what: format!("resource {whose}"),
+        why: format!("{}{waits}", sentence.trim_end_matches('.')),
+        is_sentence: true,
+        look: format!("crm explain {whose}"),
+    })
+    .collect()
+}
+
+/// Formats the problems as a status section; `None` if there are none.
+pub fn list(troubles: &[Trouble]) -> Option<Entry> {
+    let line = |trouble: &Trouble| {
+        let Trouble {
+            what, why, look, ..
+        } = trouble;
+        Entry::Item(match trouble.is_sentence {
+            true => format!("{why}; details: {look}"),
+            false => format!("{what}: {why}; details: {look}"),
+        })
+    };
+    let lines: Vec<Entry> = troubles.iter().map(line).collect();
+    (!lines.is_empty()).then(|| Entry::List("Problems".into(), lines))
+}
+
+fn of_node(
+    facts: &Facts,
+    node: NodeIdx,
+    protections: &[Protection],
+    shots: Option<&Shots>,
+) -> Option<Trouble> {
+    let it = &facts.nodes[node];
+    let protection = protections.iter().find(|one| one.node == it.name.as_str());
+    let proof = protection.and_then(|one| one.proof.as_deref());
+    let failures = shots.and_then(Shots::failures);
+    let why = if it.unclean && it.online {
+        "must be fenced to recover from a failure".to_owned()
+    } else if it.unclean {
+        match protection.map(|one| one.by) {
+            Some("nothing") => {
+                "lost, and nothing can prove that it is off: its resources are not recovered"
+            }
+            _ => "lost, and not yet proven to be off: its resources are not recovered yet",
+        }
+        .to_owned()
+            + &failures
+                .as_ref()
+                .map_or(String::new(), |why| format!("; {why}"))
+    } else if it.pending {
+        "joining the cluster".to_owned()
+    } else if !it.online && it.expected_up {
+        let proof = proof.map(|proof| format!(" (proof of its loss: {proof})"));
+        format!("lost{}", proof.unwrap_or_default())
+    } else if it.standby_on_fail && it.online {
+        "in standby because of a failure".to_owned()
+    } else if !it.online && facts.node_kind(node) == NodeKind::Cluster {
+        "offline".to_owned()
+    } else {
+        return None;
+    };
+    let look = match protection.map(|one| one.by) {
+        Some("nothing") if it.unclean && !it.online => {
+            format!(
+                "crm explain node {0}, then crm node clearstate {0}",
+                it.name
+            )
+        }
+        _ if failures.is_some() => format!(
+            "crm explain node {0}; if it is definitely off: crm node clearstate {0}",
+            it.name
+        ),
+        _ => format!("crm explain node {}", it.name),
+    };
+    Some(Trouble {
+        what: format!("node {}", it.name),
+        why,
+        is_sentence: false,
+        look,
+    })
+}
+
+/// Returns the primitives to check for a top-level resource. For clones and bundles these are the
+/// active instances, if any.
+fn shown(facts: &Facts, top: RscIdx) -> Vec<RscIdx> {
+    let (leaves, alike): (Vec<RscIdx>, bool) = match &facts.rscs[top].kind {
+        Kind::Bundle(bundle) => {
+            let containers = bundle.replicas.iter().map(|one| one.container);
+            (containers.collect(), true)
+        }
+        Kind::Clone(_) => (facts.leaves(top), true),
+        Kind::Primitive | Kind::Group(_) => (facts.leaves(top), false),
+    };
+    if !alike {
+        return leaves;
+    }
+    let runs = |rsc: &RscIdx| !facts.rscs[*rsc].active.is_empty();
+    let running: Vec<RscIdx> = leaves.iter().copied().filter(runs).collect();
+    if running.is_empty() {
+        return leaves;
+    }
+    running
+}
+
+/// Whether the resource is blocked, failed, multiply active or unexpectedly stopped.
+fn is_red(facts: &Facts, rsc: RscIdx) -> bool {
+    let it = &facts.rscs[rsc];
+    let is_clone = facts.rscs[facts.top_of(rsc)].clone_facts().is_some();
+    let several = it.active.len() > 1 && !it.flags.unique && !is_clone;
+    let missing = it.active.is_empty()
+        && it.pending.is_none()
+        && it.flags.managed
+        && !told_to_stop(facts, rsc);
+    !it.flags.removed && (it.flags.blocked || it.flags.failed || several || missing)
+}
+
+/// Reports an otherwise healthy resource that is an orphan or has a failure not yet cleaned up.
+fn of_past(facts: &Facts, rsc: RscIdx) -> Option<Trouble> {
+    let id = &facts.rscs[rsc].xml_id;
+    let what = format!("resource {id}");
+    let is_sentence = false;
+    if facts.rscs[rsc].flags.removed {
+        return (!facts.rscs[rsc].active.is_empty()).then(|| Trouble {
+            what,
+            why: "no longer configured, but still running".into(),
+            is_sentence,
+            look: format!("crm explain {id}"),
+        });
+    }
+    Some(Trouble {
+        what,
+        why: format!("it failed: {}", last_failure(facts, rsc)?),
+        is_sentence,
+        look: format!("crm explain {id}, then crm resource cleanup {id}"),
+    })
+}
+
+/// Whether the resource's `target-role`, which members inherit from their group, is `Stopped`. In a
+/// bundle, all ancestors are checked too.
+pub(super) fn told_to_stop(facts: &Facts, rsc: RscIdx) -> bool {
+    if facts.bundle_of(rsc).is_none() {
+        return facts.rscs[rsc].target_role == Some(Role::Stopped);
+    }
+    let mut at = Some(rsc);
+    while let Some(here) = at {
+        if facts.rscs[here].target_role == Some(Role::Stopped) {
+            return true;
+        }
+        at = facts.rscs[here].parent;
+    }
+    false
+}
+
+/// Describes the resource's most recent failure shown in the status.
+fn last_failure(facts: &Facts, rsc: RscIdx) -> Option<String> {
+    let of = |failed: &&FailedOp| failed.rsc == rsc && !is_probe_of_nothing(facts, failed);
+    let failed = facts.failed_ops.iter().rev().find(of)?;
+    let (entry, at) = failed.entry;
+    let op = &facts.history.at(entry).recorded.ops[at];
+    let key = failed.key.parse::<OpKey>();
+    let task = key.map_or_else(|_| failed.key.to_string(), |key| key.task.to_string());
+    let node = &facts.nodes[failed.node].name;
+    let status = ExecStatus::from_code(failed.status);
+    let how = match status {
+        Some(ExecStatus::Done) | None => OcfExit(failed.rc).text().to_lowercase(),
+        Some(status) => status.text().to_lowercase(),
+    };
+    let reason = op
+        .element
+        .get("exit-reason")
+        .filter(|text| !text.is_empty());
+    let reason = reason.map(|text| format!(", {text}"));
+    Some(format!(
+        "{task} on {node}: {how}{}",
+        reason.unwrap_or_default()
+    ))
+}
+
+fn is_probe_of_nothing(facts: &Facts, failed: &FailedOp) -> bool {
+    let (entry, at) = failed.entry;
+    let probe = facts.history.at(entry).recorded.ops[at].is_probe();
+    let rc = OcfExit(failed.rc);
+    probe && (rc == OcfExit::NOT_INSTALLED || rc == OcfExit::INVALID_PARAM)
+}

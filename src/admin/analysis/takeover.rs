@@ -1,0 +1,190 @@
+//! How long recovery waits after a node fails, and what is blocked until an operator confirms.
+
+use std::collections::BTreeMap;
+
+use crate::cib::Cib;
+use crate::cib::status::node_state::NodeState;
+use crate::coordinator::ownership::{self, OnLoss, Owner};
+use crate::policy::facts::Facts;
+use crate::presence::Timing;
+use crate::rpc::ClusterStatus;
+use crate::show;
+use crate::terms::span::readable;
+use crate::xml::Element;
+
+/// The time from a node's failure until one of its resources may start elsewhere.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Wait {
+    /// The node's watchdog has reset it by then.
+    Watchdog(u64),
+    /// The node's lease and the resource's stop budget have passed by then.
+    Budget(u64),
+    /// Fencing begins then, or earlier if the device reports the node as off.
+    Fencing(u64),
+    /// The node keeps running the resource, so recovery waits for proof that the node is off.
+    Confirmation,
+}
+
+impl Wait {
+    /// Returns the wait, excluding the time that a fence device takes.
+    pub fn ms(self) -> Option<u64> {
+        match self {
+            Self::Watchdog(ms) | Self::Budget(ms) | Self::Fencing(ms) => Some(ms),
+            Self::Confirmation => None,
+        }
+    }
+
+    /// Returns the machine-readable name of what ends the wait.
+    pub fn kind(self) -> &'static str {
+        match self {
+            Self::Watchdog(_) => "watchdog",
+            Self::Budget(_) => "stop-budget",
+            Self::Fencing(_) => "fencing",
+            Self::Confirmation => "confirmation",
+        }
+    }
+
+    /// Describes the wait as text.
+    pub fn text(self) -> String {
+        match self {
+            Self::Watchdog(ms) => format!("after {} (watchdog)", readable(ms)),
+            Self::Budget(ms) => format!("after {} (lease and stop budget)", readable(ms)),
+            Self::Fencing(ms) => format!("after {} plus the fence device's time", readable(ms)),
+            Self::Confirmation => "when the node returns, or after crm node clearstate".into(),
+        }
+    }
+}
+
+/// The wait of each resource on the given nodes. Empty where the CIB has no ownership record.
+pub fn waits(
+    cib: &Cib,
+    facts: &Facts,
+    cluster: Option<&ClusterStatus>,
+    nodes: &[String],
+) -> BTreeMap<String, Wait> {
+    let timing = cluster.and_then(|it| serde_json::from_value(it.more["timing"].clone()).ok());
+    let timing: Timing = timing.unwrap_or(Timing::NORMAL);
+    let loss_ms = crate::node::loss_timeout_ms(cib, &timing);
+    let lease_ms = timing.run_lease_ms(loss_ms) + timing.drift_ms;
+    let protections = show::protections(cib, facts);
+    let mut waits = BTreeMap::new();
+    for owner in ownership::owners(cib).filter(|it| nodes.iter().any(|node| node == it.node())) {
+        let protection = protections.iter().find(|it| it.node == owner.node());
+        let watchdog_ms = state_of(cib, owner).and_then(|it| it.get("watchdog-ms")?.parse().ok());
+        let watchdog = watchdog_ms.filter(|ms: &u64| *ms > 0);
+        let watchdog = watchdog.map(|ms| Wait::Watchdog(lease_ms + ms));
+        let undertaking = owner.undertaking();
+        let wait = match (protection.map(|it| it.by), undertaking) {
+            (Some("fencing"), _) => Wait::Fencing(loss_ms),
+            (Some("watchdog"), _) if facts.options.fencing_enabled => {
+                watchdog.unwrap_or(Wait::Confirmation)
+            }
+            (Some("nothing"), _) => Wait::Confirmation,
+            (Some("lease" | "watchdog"), Some(it)) => match it.on_loss {
+                OnLoss::Keep => Wait::Confirmation,
+                OnLoss::Ignore => continue,
+                OnLoss::Stop | OnLoss::Demote => {
+                    let lease_ms = it
+                        .short_lease_ms
+                        .map_or(lease_ms, |ms| ms + timing.drift_ms);
+                    let budget = Wait::Budget(lease_ms + it.budget_ms);
+                    watchdog
+                        .filter(|it| it.ms() < budget.ms())
+                        .unwrap_or(budget)
+                }
+            },
+            _ => continue,
+        };
+        let longest = waits.entry(owner.base().to_owned()).or_insert(wait);
+        *longest = wait.max(*longest);
+    }
+    waits
+}
+
+fn state_of<'a>(cib: &'a Cib, owner: Owner<'_>) -> Option<&'a Element> {
+    cib.status()?.child_by_id("node_state", owner.node_id())
+}
+
+/// Returns one line for each offline node that may still run resources, with the remedy.
+pub fn blocked(cib: &Cib) -> Vec<String> {
+    let is_offline = |owner: &Owner<'_>| {
+        state_of(cib, *owner).is_none_or(|state| match state.get("remote_node") {
+            Some("true") => NodeState::read(state).in_ccm.unwrap_or(0) == 0,
+            _ => !NodeState::read(state).is_active(),
+        })
+    };
+    let blocks = |owner: &Owner<'_>| match owner.undertaking().map(|it| it.on_loss) {
+        Some(OnLoss::Ignore) => false,
+        Some(OnLoss::Demote) => owner.is_promoted(),
+        _ => !owner.is_on_guest(),
+    };
+    let mut by_node: BTreeMap<&str, Vec<Owner<'_>>> = BTreeMap::new();
+    for owner in ownership::owners(cib).filter(blocks).filter(is_offline) {
+        by_node.entry(owner.node()).or_default().push(owner);
+    }
+    let line = |(node, owners): (&str, Vec<Owner<'_>>)| {
+        const SHOWN: usize = 5;
+        let names: Vec<&str> = owners.iter().take(SHOWN).map(|it| it.resource()).collect();
+        let more = match owners.len() - names.len() {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        format!(
+            "RECOVERY BLOCKED: {}{more} may still be active on {node}. If {node} is off, or you \
+             have stopped them there: crm node clearstate {node}",
+            names.join(", ")
+        )
+    };
+    by_node.into_iter().map(line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ops::facts::facts_of;
+    use crate::xml::{Limits, parse};
+
+    fn cib(n2: &str) -> Cib {
+        let text = format!(
+            "<cib validate-with='pacemaker-4.0' have-quorum='1' dc-uuid='1' epoch='5'><configuration>\
+             <crm_config><cluster_property_set id='o'><nvpair id='s' name='stonith-enabled' value='false'/>\
+             </cluster_property_set></crm_config>\
+             <nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources/><constraints/>\
+             </configuration><status>\
+             <node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member'/>\
+             <node_state id='2' uname='n2' {n2}/><ownership>\
+             <owner id='ip@2' resource='ip' node-id='2' node='n2' on-loss='stop' budget-ms='350' short-lease-ms='1100'/>\
+             <owner id='fs@2' resource='fs' node-id='2' node='n2' on-loss='stop' budget-ms='60200'/>\
+             <owner id='vm@2' resource='vm' node-id='2' node='n2' on-loss='keep' budget-ms='200'/>\
+             </ownership></status></cib>"
+        );
+        Cib::new(parse(&text, &Limits::CIB).unwrap())
+    }
+
+    fn waits_of(cib: &Cib) -> Vec<Wait> {
+        let waits = waits(cib, &facts_of(cib), None, &["n2".to_owned()]);
+        ["ip", "fs", "vm"].map(|id| waits[id]).into()
+    }
+
+    const ONLINE: &str = "in_ccm='true' crmd='online' join='member'";
+
+    #[test]
+    fn a_watchdog_shortens_only_long_budgets() {
+        let (address, kept) = (Wait::Budget(1_550), Wait::Confirmation);
+        assert_eq!(
+            waits_of(&cib(ONLINE)),
+            [address, Wait::Budget(65_500), kept]
+        );
+        let guarded = cib(&format!("{ONLINE} watchdog-ms='5000'"));
+        assert_eq!(waits_of(&guarded), [address, Wait::Watchdog(10_300), kept]);
+    }
+
+    #[test]
+    fn owners_on_an_offline_node_are_listed_with_remedy() {
+        assert_eq!(blocked(&cib(ONLINE)), [""; 0]);
+        let lines = blocked(&cib("in_ccm='false' crmd='offline' join='down'"));
+        assert_eq!(lines.len(), 1);
+        assert!(lines[0].contains("ip, fs, vm may still be active on n2"));
+        assert!(lines[0].ends_with("crm node clearstate n2"));
+    }
+}

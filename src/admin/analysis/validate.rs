@@ -1,0 +1,654 @@
+//! Validation before a write: unknown agents, missing or unknown agent parameters, unknown nodes
+//! and invalid option values.
+
+mod spelling;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    agents,
+    cib::{self, Cib, config, upgrade},
+    executor::{self, Metadata, Parameter, agent::Place},
+    language::meant,
+    ops::{agents::place, corosync, facts::facts_of, glue_plugins},
+    policy::{causes::Warning, constraints},
+    terms::{AgentName, CrmExit, Score, span, text},
+    xml::Element,
+};
+
+pub(crate) use spelling::misspelt;
+
+/// Validates the elements that differ between two CIBs.
+pub fn changes(old: &Element, new: &Element) -> Vec<Finding> {
+    // Index by id, because thousands of elements are looked up.
+    let mut known: BTreeMap<&str, &Element> = BTreeMap::new();
+    for element in old.descendants() {
+        if let Some(id) = element.id() {
+            known.entry(id).or_insert(element);
+        }
+    }
+    let changed = |element: &Element| -> bool {
+        let id = element.id();
+        id.is_none_or(|id| known.get(id).copied() != Some(element))
+    };
+    let mut findings = schema(new, Some(old), true);
+    findings.extend(unreadable(new, Some(old), true));
+    findings.extend(find(new, &changed, &mut Agents::default()));
+    findings
+}
+
+/// Validates the whole CIB and includes the policy engine's warnings. Set `lines` to report line
+/// numbers when the user has seen the XML text.
+pub fn all(root: &Element, lines: bool) -> Vec<Finding> {
+    let mut findings = schema(root, None, lines);
+    findings.extend(unreadable(root, None, lines));
+    findings.extend(find(root, &|_| true, &mut Agents::default()));
+    let facts = facts_of(&Cib::new(root.clone()));
+    findings.extend(
+        facts
+            .warnings
+            .iter()
+            .map(|warning| Finding::warning(warning.text.clone())),
+    );
+    findings
+}
+
+/// Returns the schema violations and policy engine warnings for a CIB, in the order found, without
+/// querying local agents. The flag is true for errors.
+pub fn without_agents(root: &Element, lines: bool) -> Vec<(bool, String)> {
+    let mut found: Vec<(bool, String)> = Vec::new();
+    let schema = schema(root, None, lines).into_iter();
+    found.extend(schema.map(|finding| (true, finding.text)));
+    let facts = facts_of(&Cib::new(root.clone()));
+    let of = |warning: &Warning| (warning.invalid, warning.text.clone());
+    found.extend(facts.warnings.iter().map(of));
+    if facts.options.fencing_enabled && !facts.fence_device_known {
+        let text = "Resource start-up disabled since no fencing resources have been defined. \
+                    Either configure some or disable fencing with the fencing-enabled option. \
+                    NOTE: Clusters with shared data need fencing to ensure data integrity.";
+        found.push((true, text.to_owned()));
+    }
+    found.extend(constraints::read(&facts, root).warnings.iter().map(of));
+    let unclean = facts.node_order.iter().copied();
+    let unclean = unclean.filter(|node| facts.nodes[*node].unclean);
+    found.extend(
+        unclean
+            .filter(|node| !facts.can_fence(Some(*node)))
+            .map(|node| {
+                let name = &facts.nodes[node].name;
+                (
+                    false,
+                    format!("Node {name} is unclean but cannot be fenced"),
+                )
+            }),
+    );
+    found
+}
+
+/// A validation error or warning.
+pub struct Finding {
+    /// Exit code with which the change is rejected; `None` for a warning.
+    pub wrong: Option<CrmExit>,
+    /// Description of the problem.
+    pub text: String,
+    /// Hint on how to fix it.
+    pub cure: Option<String>,
+}
+
+impl Finding {
+    fn warning(text: String) -> Self {
+        Finding {
+            wrong: None,
+            text,
+            cure: None,
+        }
+    }
+
+    fn wrong(text: String, cure: String) -> Self {
+        Finding {
+            wrong: Some(CrmExit::CONFIG),
+            text,
+            cure: Some(cure),
+        }
+    }
+}
+
+/// Returns schema violations, except those already present in `old`.
+fn schema(root: &Element, old: Option<&Element>, lines: bool) -> Vec<Finding> {
+    let found = new_ones(cib::schema::check, root, old, lines);
+    let refused = |violation: cib::Violation| Finding {
+        wrong: Some(CrmExit::CONFIG),
+        text: violation.to_string(),
+        cure: None,
+    };
+    found.into_iter().map(refused).collect()
+}
+
+/// Returns warnings for values that pass the schema as text but cannot be parsed.
+pub fn unreadable(root: &Element, old: Option<&Element>, lines: bool) -> Vec<Finding> {
+    let found = new_ones(cib::schema::unreadable, root, old, lines);
+    let told =
+        |violation: cib::Violation| Finding::warning(format!("{violation}; the value is ignored"));
+    found.into_iter().map(told).collect()
+}
+
+/// Returns the violations that `look` finds in `root` but not in `old`.
+fn new_ones(
+    look: fn(&Cib) -> Vec<cib::Violation>,
+    root: &Element,
+    old: Option<&Element>,
+    lines: bool,
+) -> Vec<cib::Violation> {
+    let bare = |violation: &cib::Violation| cib::Violation {
+        line: 0,
+        ..violation.clone()
+    };
+    let known = old.map(|old| look(&Cib::new(old.clone())));
+    let known: Vec<_> = known.iter().flatten().map(bare).collect();
+    let mut found = look(&Cib::new(root.clone()));
+    found.retain(|violation| !known.contains(&bare(violation)));
+    if !lines {
+        found = found.iter().map(bare).collect();
+    }
+    found
+}
+
+/// Reports cluster options that are unknown or have an invalid value.
+fn options(configuration: &Element, changed: &dyn Fn(&Element) -> bool, found: &mut Vec<Finding>) {
+    let pairs = configuration
+        .child("crm_config")
+        .into_iter()
+        .flat_map(|section| section.children_named("cluster_property_set"))
+        .flat_map(|set| set.children_named("nvpair").map(move |pair| (set, pair)))
+        .filter(|(_, pair)| changed(pair));
+    for (set, pair) in pairs {
+        let (Some(name), Some(value)) = (pair.get("name"), pair.get("value")) else {
+            continue;
+        };
+        if let Some(today) = upgrade::option_today(name, value) {
+            found.push(Finding::warning(format!(
+                "the cluster option {name} is obsolete and has no effect; use instead: crm \
+                 configure {today}"
+            )));
+            continue;
+        }
+        match config::options::find(name) {
+            Some(option) if !option.kind.accepts(value) => found.push(Finding::wrong(
+                format!("the cluster option {name} can't be {value:?}"),
+                format!("expected {}", option.kind.describe()),
+            )),
+            Some(option) => {
+                if let Some(instead) = option.instead() {
+                    found.push(Finding::warning(format!(
+                        "the cluster option {name} has no effect here: {instead}"
+                    )));
+                }
+            }
+            None => {
+                let names = config::options::OPTIONS.iter().map(|option| option.name);
+                let meant = meant(name, names);
+                // Agents store state in their own property sets, and Pacemaker writes
+                // `last-lrm-refresh` to trigger a new scheduler run.
+                let own = set.id().is_some_and(|id| id != "cib-bootstrap-options");
+                if name == "last-lrm-refresh" || (own && meant.is_none()) {
+                    continue;
+                }
+                let cure = meant
+                    .map(|name| format!(" (did you mean {name:?}?)"))
+                    .unwrap_or_default();
+                found.push(Finding::warning(format!(
+                    "there is no cluster option {name:?}{cure}"
+                )));
+            }
+        }
+    }
+}
+
+fn find(root: &Element, changed: &dyn Fn(&Element) -> bool, agents: &mut Agents) -> Vec<Finding> {
+    let mut found = Vec::new();
+    let Some(configuration) = root.child("configuration") else {
+        return found;
+    };
+    options(configuration, changed, &mut found);
+    let resources = configuration.child("resources");
+    // Build the lookup tables once, because a large file has many primitives.
+    let templates = resources.into_iter().flat_map(Element::children);
+    let templates: BTreeMap<&str, &Element> = templates
+        .filter(|child| child.is("template"))
+        .filter_map(|child| Some((child.id()?, child)))
+        .collect();
+    let bundles = resources
+        .into_iter()
+        .flat_map(|all| all.children_named("bundle"));
+    let contained: BTreeSet<&str> = bundles
+        .flat_map(|bundle| bundle.children_named("primitive"))
+        .filter_map(Element::id)
+        .collect();
+    let remotes = remotes(resources);
+    for element in resources.into_iter().flat_map(Element::descendants) {
+        if element.is("primitive") && changed(element) {
+            primitive(element, &contained, &templates, agents, &mut found);
+        }
+    }
+    let nodes: Vec<&str> = configuration
+        .child("nodes")
+        .into_iter()
+        .flat_map(|nodes| nodes.children().filter_map(|node| node.get("uname")))
+        .collect();
+    for constraint in configuration
+        .child("constraints")
+        .into_iter()
+        .flat_map(Element::children)
+    {
+        if !changed(constraint) {
+            continue;
+        }
+        let id = constraint.id().unwrap_or_default();
+        if let Some(node) = constraint.get("node")
+            && !nodes.iter().any(|known| known.eq_ignore_ascii_case(node))
+            && !remotes.contains(node)
+        {
+            let cure =
+                meant(node, nodes.iter().copied()).map(|name| format!(" (did you mean {name:?}?)"));
+            found.push(Finding::warning(format!(
+                "{id}: the node {node:?} is not known{}",
+                cure.unwrap_or_default()
+            )));
+        }
+        if constraint.get("rsc").is_some() && constraint.get("rsc") == constraint.get("with-rsc") {
+            found.push(Finding::wrong(
+                format!(
+                    "{id}: {:?} is colocated with itself",
+                    constraint.get("rsc").unwrap_or_default()
+                ),
+                "name another resource in with-rsc".to_owned(),
+            ));
+        }
+        if let Some(score) = constraint.get("score")
+            && Score::parse(score).is_none()
+        {
+            found.push(Finding::wrong(
+                format!("{id}: {score:?} is not a valid score"),
+                "a score is a whole number or [-]INFINITY".to_owned(),
+            ));
+        }
+    }
+    let names = misspelt(configuration, changed).into_iter();
+    found.extend(names.map(|it| Finding::warning(format!("{}: {}", it.object, it.text))));
+    doubtful(root, configuration, changed, &mut found);
+    found
+}
+
+/// Warns about references that may be typos or may become valid later.
+fn doubtful(
+    root: &Element,
+    configuration: &Element,
+    changed: &dyn Fn(&Element) -> bool,
+    found: &mut Vec<Finding>,
+) {
+    let section = |name: &str| {
+        let all = configuration.child(name).into_iter();
+        all.flat_map(Element::children)
+            .filter(move |element| changed(element))
+    };
+    let resources = configuration.child("resources");
+    let remotes = remotes(resources);
+    // A configuration in a file has no node status yet.
+    let members = root
+        .child("status")
+        .filter(|it| it.children().next().is_some());
+    for node in section("nodes").filter(|_| members.is_some()) {
+        let name = node.get("uname").unwrap_or_default();
+        let joined = members.is_some_and(|it| {
+            let mut states = it.children_named("node_state");
+            states.any(|state| state.get("uname") == Some(name))
+        });
+        if !joined && !node.has("type") && !remotes.contains(name) {
+            found.push(Finding::warning(format!(
+                "no node {name:?} has joined yet: it is shown as offline until it does"
+            )));
+        }
+    }
+    for level in section("fencing-topology") {
+        let devices = level.get("devices").unwrap_or_default().split(',');
+        for device in devices.filter(|device| !device.is_empty()) {
+            let known = resources.is_some_and(|all| all.find_id(device).is_some());
+            if !known {
+                found.push(Finding::warning(format!(
+                    "fencing_topology: there is no fence device {device:?}"
+                )));
+            }
+        }
+    }
+    // The daemon installs the built-in alert agents at startup.
+    let own = place().own_agents.join("alert");
+    let comes = |path: &Path| {
+        let mut names = agents::ALERT.iter().map(|(name, _)| own.join(name));
+        names.any(|known| known == path)
+    };
+    for alert in section("alerts") {
+        let path = alert.get("path").unwrap_or_default();
+        if !Path::new(path).exists() && !comes(Path::new(path)) {
+            let id = alert.id().unwrap_or_default();
+            found.push(Finding::warning(format!(
+                "{id}: alert agent {path} not found on this host"
+            )));
+        }
+    }
+}
+
+/// Returns the names of remote nodes, which are defined by resources.
+fn remotes(resources: Option<&Element>) -> BTreeSet<&str> {
+    let all = resources.into_iter().flat_map(Element::descendants);
+    all.filter_map(|element| match element.get("type") {
+        Some("remote") => element.id(),
+        _ if element.get("name") == Some("remote-node") => element.get("value"),
+        _ => None,
+    })
+    .collect()
+}
+
+fn primitive(
+    element: &Element,
+    contained: &BTreeSet<&str>,
+    templates: &BTreeMap<&str, &Element>,
+    agents: &mut Agents,
+    found: &mut Vec<Finding>,
+) {
+    let id = element.id().unwrap_or_default();
+    let template = element.get("template");
+    let template = template.and_then(|name| templates.get(name).copied());
+    let source = template.unwrap_or(element);
+    let (Some(class), Some(kind)) = (source.get("class"), source.get("type")) else {
+        return;
+    };
+    let agent = AgentName::new(class, source.get("provider"), kind);
+    let sets: Vec<&Element> = [Some(element), template]
+        .into_iter()
+        .flatten()
+        .flat_map(|from| from.children_named("instance_attributes"))
+        .collect();
+    operations(element, found);
+    quotes(id, &sets, found);
+    if let Some(why) = corosync::needed(element).or_else(|| corosync::needed(source)) {
+        found.push(Finding::wrong(
+            format!("{id}: {agent} can't run in this cluster: {why}"),
+            corosync::INSTEAD.to_owned(),
+        ));
+        return;
+    }
+    let (metadata, complete) = match agents.metadata(&agent) {
+        Known::Yes(metadata, complete) => (metadata, complete),
+        Known::Unasked => return,
+        // The agent of a bundled primitive is in the container image.
+        Known::No(_) if contained.contains(id) => return,
+        Known::No(reason) => {
+            if let Some(instead) = glue_plugins::instead(kind).filter(|_| agent.is_fencing()) {
+                found.push(Finding::wrong(
+                    format!(
+                        "{id}: cluster-glue plugins are not supported, so {agent} cannot fence"
+                    ),
+                    format!("write instead: {instead}"),
+                ));
+                return;
+            }
+            let similar = agents.similar(&agent);
+            found.push(Finding::wrong(
+                format!("{id}: there is no agent {agent}: {reason}"),
+                match similar {
+                    Some(similar) => format!("did you mean {similar}? If it is installed on other nodes only, use --force"),
+                    None => "install it; if it is installed on other nodes only, use --force".to_owned(),
+                },
+            ));
+            return;
+        }
+    };
+    let given: Vec<&str> = sets
+        .iter()
+        .flat_map(|set| set.children_named("nvpair"))
+        .filter(|pair| pair.has("value"))
+        .filter_map(|pair| pair.get("name"))
+        .collect();
+    let referred = sets
+        .iter()
+        .any(|set| set.has("id-ref") || set.children().any(|pair| pair.has("id-ref")));
+    for name in executor::agent::metadata::missing(&metadata, &given) {
+        // A fence agent gets its target from the cluster.
+        let implied = class == "stonith" && matches!(name, "action" | "plug" | "port");
+        if !referred && !implied {
+            found.push(Finding::wrong(
+                format!("{id}: the agent {agent} needs the parameter {name:?}"),
+                format!("set it: params {name}=VALUE"),
+            ));
+        }
+    }
+    if !complete || metadata.parameters.is_empty() {
+        return;
+    }
+    for name in given {
+        let known = metadata
+            .parameters
+            .iter()
+            .any(|parameter| parameter.name == name);
+        let general = name.starts_with("pcmk_")
+            || name.starts_with("CRM_meta_")
+            || matches!(
+                name,
+                "OCF_CHECK_LEVEL" | "trace_ra" | "trace_dir" | "provides" | "stonith-timeout"
+            );
+        if !known && !general {
+            let names = metadata
+                .parameters
+                .iter()
+                .map(|parameter| parameter.name.as_str());
+            let cure = meant(name, names)
+                .map(|name| format!(" (did you mean {name:?}?)"))
+                .unwrap_or_default();
+            found.push(Finding::warning(format!(
+                "{id}: the agent {agent} has no parameter {name:?}{cure}"
+            )));
+        }
+    }
+}
+
+/// Warns about typographic quotes pasted from a word processor or web page. They become part of the
+/// value, which agents do not expect.
+fn quotes(id: &str, sets: &[&Element], found: &mut Vec<Finding>) {
+    let curly = |c: char| "“”„‟‘’‚«»".contains(c);
+    for pair in sets.iter().flat_map(|set| set.children_named("nvpair")) {
+        let value = pair.get("value").unwrap_or_default();
+        if value.starts_with(curly) && value.ends_with(curly) {
+            let name = pair.get("name").unwrap_or_default();
+            found.push(Finding::warning(format!(
+                "{id}: typographic quotes are part of the value {name}={value}; use plain quotes: \
+                 {name}=\"{}\"",
+                value.trim_matches(curly)
+            )));
+        }
+    }
+}
+
+/// Attributes of an operation; any other name is passed to the agent as a parameter.
+const OF_OPERATIONS: &[&str] = &[
+    "interval",
+    "timeout",
+    "on-fail",
+    "role",
+    "start-delay",
+    "enabled",
+    "record-pending",
+    "interval-origin",
+];
+
+fn operations(element: &Element, found: &mut Vec<Finding>) {
+    let id = element.id().unwrap_or_default();
+    let mut seen: Vec<(&str, u64, &str)> = Vec::new();
+    for op in element
+        .children_named("operations")
+        .flat_map(Element::children)
+    {
+        let name = op.get("name").unwrap_or_default();
+        if let Some(enabled) = op.get("enabled")
+            && text::boolean(enabled).is_none()
+        {
+            found.push(Finding::wrong(
+                format!("{id}: enabled={enabled:?} of {name} is neither true nor false"),
+                "write true or false".to_owned(),
+            ));
+        }
+        let given = op.children_named("instance_attributes");
+        for parameter in given
+            .flat_map(Element::children)
+            .filter_map(|pair| pair.get("name"))
+        {
+            if let Some(attribute) = meant(parameter, OF_OPERATIONS.iter().copied()) {
+                found.push(Finding::warning(format!(
+                    "{id}: {parameter} of {name} is given to the agent as a parameter (did you mean {attribute:?}?)"
+                )));
+            }
+        }
+        let key = (
+            name,
+            span::ms_or_zero(op.get("interval")),
+            op.get("role").unwrap_or("Started"),
+        );
+        if key.1 > 0
+            && seen
+                .iter()
+                .any(|earlier| earlier.0 == key.0 && earlier.1 == key.1)
+        {
+            found.push(Finding::warning(format!(
+                "{id}: two {name} operations have the same interval; only one of them runs"
+            )));
+        }
+        seen.push(key);
+    }
+}
+
+enum Known {
+    /// The metadata, and whether its parameter list is complete.
+    Yes(Metadata, bool),
+    No(String),
+    /// The agent class has no metadata, or it cannot be queried on this host.
+    Unasked,
+}
+
+/// Cache of agent metadata.
+#[derive(Default)]
+struct Agents {
+    asked: BTreeMap<String, Option<Metadata>>,
+}
+
+impl Agents {
+    fn metadata(&mut self, agent: &AgentName) -> Known {
+        if !matches!(agent.class.as_str(), "ocf" | "stonith" | "lsb") {
+            return Known::Unasked;
+        }
+        let place = place();
+        let file = match agent.class.as_str() {
+            "stonith" => executor::agent::find::find_fence(&place, &agent.kind),
+            _ => executor::agent::find::find(&place, agent),
+        };
+        if let Err(reason) = file {
+            return match builtin(agent) {
+                Some(known) => known,
+                // A host without any agents is not a node, so a missing agent proves nothing.
+                // Built-in agents are all known.
+                None if agent.provider.as_deref() != Some("systole")
+                    && !place.ocf_root.join("resource.d").exists() =>
+                {
+                    Known::Unasked
+                }
+                None => Known::No(reason.to_string()),
+            };
+        }
+        if agent.class == "lsb" {
+            return Known::Unasked;
+        }
+        let known = self
+            .asked
+            .entry(agent.to_string())
+            .or_insert_with(|| ask(&place, agent));
+        known
+            .clone()
+            .map_or(Known::Unasked, |metadata| Known::Yes(metadata, true))
+    }
+
+    fn similar(&self, agent: &AgentName) -> Option<String> {
+        let place = place();
+        let root = place.ocf_root.join("resource.d");
+        let provider = agent.provider.as_deref().unwrap_or("heartbeat");
+        let names = |folder: PathBuf| -> Vec<String> {
+            let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+            entries
+                .map(|entry| entry.file_name().to_string_lossy().into_owned())
+                .collect()
+        };
+        if agent.class == "stonith" {
+            let all: Vec<String> = place.fence_agents.iter().cloned().flat_map(names).collect();
+            return meant(&agent.kind, all.iter().map(String::as_str))
+                .map(|kind| format!("stonith:{kind}"));
+        }
+        for other in names(root.clone()) {
+            if root.join(&other).join(&agent.kind).exists() {
+                return Some(format!("ocf:{other}:{}", agent.kind));
+            }
+        }
+        let mut all = names(root.join(provider));
+        if provider == "systole" {
+            all.extend(agents::OCF.iter().map(|(name, _)| (*name).to_owned()));
+            all.extend(agents::NATIVE.iter().map(|name| (*name).to_owned()));
+        }
+        meant(&agent.kind, all.iter().map(String::as_str))
+            .map(|kind| format!("ocf:{provider}:{kind}"))
+    }
+}
+
+/// Returns what is known about a built-in agent, which is available wherever the daemon runs.
+fn builtin(agent: &AgentName) -> Option<Known> {
+    let ours = matches!(
+        agent.provider.as_deref(),
+        Some("systole" | "heartbeat" | "pacemaker")
+    );
+    let kind = agent.kind.as_str();
+    if ours && agents::NATIVE.contains(&kind) {
+        let required = |name: &&str| Parameter {
+            required: true,
+            ..Parameter::named(name)
+        };
+        let names: &[&str] = match kind {
+            "vrrp" => &["interface", "vrid"],
+            "VirtualServer" => &["address", "config"],
+            _ => &["ip"],
+        };
+        return Some(Known::Yes(
+            Metadata {
+                parameters: names.iter().map(required).collect(),
+                actions: Vec::new(),
+            },
+            false,
+        ));
+    }
+    let shell = ours && agents::OCF.iter().any(|(name, _)| *name == kind);
+    let fence = agent.is_fencing()
+        && (agents::FENCE.iter().any(|(name, _)| *name == kind)
+            || agents::NATIVE_FENCE.contains(&kind)
+            || kind == "fence_watchdog"
+            || kind == "fence_netns");
+    let remote = agent.provider.as_deref() == Some("pacemaker") && kind == "remote";
+    (shell || fence || remote).then_some(Known::Unasked)
+}
+
+fn ask(place: &Place, agent: &AgentName) -> Option<Metadata> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .ok()?;
+    let text = runtime
+        .block_on(executor::driver::metadata_text(place, agent))
+        .ok()?;
+    executor::agent::metadata::parse(&text).ok()
+}

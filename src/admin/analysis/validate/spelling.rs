@@ -1,0 +1,209 @@
+//! Detects misspelt meta attributes, operation names and fencer parameters. Only names close to a
+//! known one are reported, because users, rules and agents may define their own.
+
+use crate::{cib::config::device, language::meant, ops::object::is_resource, xml::Element};
+
+/// Meta attributes of resources and clones, including legacy names.
+pub(crate) const META: &[&str] = &[
+    "allow-migrate",
+    "allow-unhealthy-nodes",
+    "clone-max",
+    "clone-min",
+    "clone-node-max",
+    "container-attribute-target",
+    "critical",
+    "failure-timeout",
+    "globally-unique",
+    "interleave",
+    "is-managed",
+    "maintenance",
+    "master-max",
+    "master-node-max",
+    "migration-threshold",
+    "multiple-active",
+    "notify",
+    "ordered",
+    "priority",
+    "promotable",
+    "promoted-max",
+    "promoted-node-max",
+    "remote-addr",
+    "remote-allow-migrate",
+    "remote-connect-timeout",
+    "remote-node",
+    "remote-port",
+    "requires",
+    "resource-stickiness",
+    "stop-grace",
+    "target-role",
+];
+
+/// Operations on resources and fence devices.
+const OPERATIONS: &[&str] = &[
+    "demote",
+    "list",
+    "meta-data",
+    // Applies to either migration step that has no operation of its own. // rules/input §16.1
+    "migrate",
+    "migrate_from",
+    "migrate_to",
+    "monitor",
+    "notify",
+    "off",
+    "on",
+    "promote",
+    "reboot",
+    "reload",
+    "reload-agent",
+    "start",
+    "status",
+    "stop",
+    "validate-all",
+];
+
+/// A misspelt name, which the cluster ignores.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Misspelt {
+    /// Id of the resource or defaults set.
+    pub(crate) object: String,
+    /// Description of the problem, with the suggested name.
+    pub(crate) text: String,
+}
+
+/// Returns the misspelt names in the changed elements.
+pub(crate) fn misspelt(
+    configuration: &Element,
+    changed: &dyn Fn(&Element) -> bool,
+) -> Vec<Misspelt> {
+    let mut found = Vec::new();
+    let sections = ["resources", "rsc_defaults"].into_iter();
+    for section in sections.filter_map(|name| configuration.child(name)) {
+        below(section, changed, &mut found);
+    }
+    found
+}
+
+fn below(owner: &Element, changed: &dyn Fn(&Element) -> bool, found: &mut Vec<Misspelt>) {
+    let fences = owner.get("class") == Some("stonith");
+    for child in owner.children() {
+        if is_resource(child.tag()) {
+            below(child, changed, found);
+            continue;
+        }
+        // An `operations` element has no id to compare by.
+        let list = child.is("operations");
+        if !list && !changed(child) {
+            continue;
+        }
+        let object = owner.id().or_else(|| child.id()).unwrap_or_default();
+        let mut note = |text: Option<String>| {
+            found.extend(text.map(|text| Misspelt {
+                object: object.to_owned(),
+                text,
+            }));
+        };
+        match child.tag() {
+            "meta_attributes" => names(child).for_each(|name| note(meta(name))),
+            "operations" => {
+                let ops = child.children().filter(|op| changed(op));
+                ops.filter_map(|op| op.get("name"))
+                    .for_each(|name| note(operation(name)));
+            }
+            "instance_attributes" if fences => names(child).for_each(|name| note(fencer(name))),
+            _ => {}
+        }
+    }
+}
+
+fn names(set: &Element) -> impl Iterator<Item = &str> {
+    set.children().filter_map(|it| it.get("name"))
+}
+
+fn meta(name: &str) -> Option<String> {
+    let meant = other(name, META)?;
+    Some(format!(
+        "there is no meta attribute {name:?} (did you mean {meant:?}?)"
+    ))
+}
+
+fn operation(name: &str) -> Option<String> {
+    let meant = other(name, OPERATIONS)?;
+    Some(format!(
+        "there is no operation {name:?} (did you mean {meant:?}?)"
+    ))
+}
+
+/// Returns the closest known name if `name` is unknown.
+fn other<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
+    match known.contains(&name) {
+        true => None,
+        false => meant(name, known.iter().copied()),
+    }
+}
+
+fn fencer(name: &str) -> Option<String> {
+    let known: Vec<&str> = device::PARAMETERS.iter().map(|it| it.name).collect();
+    if !name.starts_with("pcmk_") || known.contains(&name) {
+        return None;
+    }
+    // These suffixes are valid for any agent action.
+    let of_action = ["_action", "_timeout", "_retries"];
+    let cure = match meant(name, known) {
+        Some(meant) => format!(" (did you mean {meant:?}?)"),
+        None if of_action.iter().any(|end| name.ends_with(end)) => return None,
+        None => String::new(),
+    };
+    Some(format!("no fence device has a parameter {name:?}{cure}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::xml::{Limits, parse};
+
+    #[test]
+    fn reports_misspelt_names_with_suggestions() {
+        let pairs = |names: &[&str]| -> String {
+            let pair = |name: &&str| format!("<nvpair id='{name}' name='{name}' value='1'/>");
+            names.iter().map(pair).collect()
+        };
+        let text = format!(
+            "<configuration><resources><group id='g'><meta_attributes id='gm'>{}</meta_attributes>\
+             <primitive id='f' class='stonith' type='x'><instance_attributes id='fi'>{}</instance_attributes>\
+             <operations><op id='o' name='monitr' interval='5s'/><op id='p' name='fsck' interval='5s'/></operations>\
+             </primitive></group></resources></configuration>",
+            pairs(&["is-manged", "is-managed", "colour"]),
+            pairs(&[
+                "pcmk_host_lst",
+                "pcmk_host_list",
+                "pcmk_fsck_timeout",
+                "pcmk_rebot_timeout",
+                "pcmk_weather",
+                "ip"
+            ]),
+        );
+        let root = parse(&text, &Limits::CIB).expect("well-formed");
+        let all: Vec<String> = misspelt(&root, &|_| true)
+            .into_iter()
+            .map(|it| format!("{}: {}", it.object, it.text))
+            .collect();
+        assert_eq!(
+            all,
+            [
+                "g: there is no meta attribute \"is-manged\" (did you mean \"is-managed\"?)",
+                "f: no fence device has a parameter \"pcmk_host_lst\" (did you mean \"pcmk_host_list\"?)",
+                "f: no fence device has a parameter \"pcmk_rebot_timeout\" (did you mean \"pcmk_reboot_timeout\"?)",
+                "f: no fence device has a parameter \"pcmk_weather\"",
+                "f: there is no operation \"monitr\" (did you mean \"monitor\"?)",
+            ]
+        );
+        assert_eq!(misspelt(&root, &|_| false), []);
+    }
+
+    #[test]
+    fn listed_meta_attributes_are_accepted() {
+        for name in META {
+            assert_eq!(meta(name), None);
+        }
+    }
+}

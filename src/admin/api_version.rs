@@ -1,0 +1,147 @@
+//! Selects the XML API version of the tools' output. Clients may validate it against the installed
+//! schema, and pcs rejects a whole document for one unknown attribute. If the newest installed
+//! schema is old, later attributes are therefore omitted.
+//!
+//! Clients call the tools by their Pacemaker names. Callers of `systole TOOL` get the current
+//! format, unless PCMK_schema_directory selects a schema.
+//!
+//! Only file names are examined: each `api-result-MAJOR.MINOR.rng` stands for a version that local
+//! clients understand.
+
+use std::path::{Path, PathBuf};
+
+use crate::xml::Element;
+
+/// An API version: major and minor.
+type Form = (u32, u32);
+
+/// The API version of Pacemaker 2.1.5. `LATER` lists the attributes that it does not know, found by
+/// validating our output against its schema.
+/// Gap: versions between this one and ours get our current format.
+const OLD: Form = (2, 25);
+
+const LATER: &[(&str, &str)] = &[
+    ("bundle", "maintenance"),
+    ("clone", "maintenance"),
+    ("cluster_options", "fencing-enabled"),
+    ("cluster_options", "fencing-timeout-ms"),
+    ("group", "maintenance"),
+    ("last_update", "origin"),
+    ("resource", "maintenance"),
+    ("resource", "removed"),
+    ("resource_history", "removed"),
+    ("stack", "pacemakerd-state"),
+];
+
+/// Adapts a tool's XML result to the API version that local clients understand.
+#[must_use]
+pub fn spoken_here(document: Element) -> Element {
+    let said = std::env::var_os("PCMK_schema_directory").filter(|folder| !folder.is_empty());
+    let called = std::env::args_os().next().unwrap_or_default();
+    let Some(folder) = folder(said.map(PathBuf::from), Path::new(&called)) else {
+        return document;
+    };
+    spoken(newest(&folder.join("api")), document)
+}
+
+/// Whether the caller expects the current tools. A caller that uses a Pacemaker tool name is
+/// assumed to be a 2.1 client unless a newer schema is installed; one that sets a schema directory
+/// without any 2.1 schema is not.
+pub fn is_todays() -> bool {
+    let said = std::env::var_os("PCMK_schema_directory").filter(|folder| !folder.is_empty());
+    let is_said = said.is_some();
+    let called = std::env::args_os().next().unwrap_or_default();
+    folder(said.map(PathBuf::from), Path::new(&called))
+        .is_none_or(|folder| newest(&folder.join("api")).map_or(is_said, |form| form > OLD))
+}
+
+/// Returns the schema directory: from the environment, or the default one if the tool was called by
+/// its Pacemaker name.
+fn folder(said: Option<PathBuf>, called: &Path) -> Option<PathBuf> {
+    let by_own_name = called.file_name().is_some_and(|name| name == "systole");
+    let usual = || PathBuf::from(super::schemas::USUAL);
+    said.or_else(|| (!by_own_name).then(usual))
+}
+
+/// Returns the newest API version that has a schema; `None` if there is no schema.
+fn newest(folder: &Path) -> Option<Form> {
+    let entries = std::fs::read_dir(folder).ok()?;
+    let names = entries.flatten().map(|entry| entry.file_name());
+    names.filter_map(|name| form_of(name.to_str()?)).max()
+}
+
+fn form_of(name: &str) -> Option<Form> {
+    let version = name.strip_prefix("api-result-")?.strip_suffix(".rng")?;
+    let (major, minor) = version.split_once('.')?;
+    Some((major.parse().ok()?, minor.parse().ok()?))
+}
+
+fn spoken(newest: Option<Form>, mut document: Element) -> Element {
+    let Some(form) = newest.filter(|form| *form <= OLD) else {
+        return document;
+    };
+    document.set("api-version", &format!("{}.{}", form.0, form.1));
+    without_later(&mut document);
+    document
+}
+
+fn without_later(element: &mut Element) {
+    for (tag, name) in LATER {
+        if element.is(tag) {
+            element.unset(name);
+        }
+    }
+    element.children_mut().for_each(without_later);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answer() -> Element {
+        let rsc = Element::new("resource")
+            .with("id", "r")
+            .with("removed", "false");
+        Element::new("pacemaker-result")
+            .with("api-version", "2.42")
+            .with_child(Element::new("resources").with_child(rsc))
+    }
+
+    #[test]
+    fn old_schema_omits_later_attributes() {
+        let old = spoken(Some((2, 25)), answer());
+        assert_eq!(old.get("api-version"), Some("2.25"));
+        let rsc = old.find_id("r").expect("it is there");
+        assert!(!rsc.has("removed"));
+        for new in [Some((2, 26)), None] {
+            assert_eq!(spoken(new, answer()), answer());
+        }
+    }
+
+    #[test]
+    fn systole_name_selects_current_format() {
+        let of =
+            |said: Option<&str>, called: &str| folder(said.map(PathBuf::from), Path::new(called));
+        let usual = Some(PathBuf::from(crate::schemas::USUAL));
+        assert_eq!(of(None, "/usr/sbin/crm_mon"), usual);
+        assert_eq!(of(None, "crm"), usual);
+        assert_eq!(of(None, "target/release/systole"), None);
+        assert_eq!(of(Some("/x"), "systole"), Some("/x".into()));
+        assert_eq!(of(Some("/x"), "crm_mon"), Some("/x".into()));
+    }
+
+    #[test]
+    fn picks_newest_schema() {
+        let folder = tempfile::tempdir().expect("a folder");
+        assert_eq!(newest(&folder.path().join("none")), None);
+        for name in [
+            "api-result-2.9.rng",
+            "api-result-2.25.rng",
+            "api-result.rng",
+            "x-3.0.rng",
+        ] {
+            std::fs::write(folder.path().join(name), "").expect("a file");
+        }
+        assert_eq!(newest(folder.path()), Some((2, 25)));
+    }
+}

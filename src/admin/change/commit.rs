@@ -1,0 +1,255 @@
+//! Commits a change only if it still has the previewed effect. If the configuration has changed,
+//! the commit is rejected. If only the status has changed, the forecast is recomputed and must
+//! match.
+
+use crate::{
+    access::Access,
+    analysis::forecast::Forecast,
+    cib::{Cib, Command, Op, Target, patch},
+    failure::Failure,
+    rpc::AdminRequest,
+    terms::CrmExit,
+    xml::Element,
+};
+
+use super::{
+    fencing::waits_for_fencing,
+    plan::{Mark, Plan, foresee, foreseen, quorum, version_of},
+    request::Change,
+};
+
+/// Maximum number of attempts when status updates that do not affect the forecast race with the
+/// write.
+const TRIES: usize = 30;
+
+/// Options for a commit.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Terms {
+    /// The previewed plan. Without it, the change is committed regardless of its effect.
+    pub shown: Option<Mark>,
+    /// Comment for the configuration history.
+    pub comment: Option<String>,
+    /// Seconds after which the change is rolled back unless confirmed.
+    pub confirm_within_s: Option<u64>,
+}
+
+/// Result of a commit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Committed {
+    /// Whether anything was changed.
+    pub changed: bool,
+    /// Notes for the user.
+    pub notes: Vec<String>,
+}
+
+/// Reason why a change was not committed.
+#[derive(Debug)]
+pub enum Refusal {
+    /// The change is invalid, not permitted, or based on another configuration.
+    Failed(Failure),
+    /// The change now has a different effect than previewed; holds the new plan.
+    Otherwise(Box<Plan>),
+}
+
+impl From<Failure> for Refusal {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+/// Commits a change with the given options.
+///
+/// # Errors
+/// Returns the reason why nothing was changed.
+pub fn commit(
+    access: &mut dyn Access,
+    change: &Change,
+    terms: &Terms,
+) -> Result<Committed, Refusal> {
+    access.comment_on(terms.comment.as_deref().unwrap_or_default());
+    let old = match &terms.shown {
+        Some(_) => access.deciding()?,
+        None => access.cib()?,
+    };
+    if let Some(mark) = &terms.shown {
+        still_for(&mark.version, &old)?;
+    }
+    if change.is_deed() {
+        return deed(access, change, terms, old);
+    }
+    let worked = change.worked(access, old)?;
+    let (old, new) = (worked.old.root(), worked.end());
+    if patch::diff(old, new).without_versions().changes.is_empty() {
+        return Ok(Committed {
+            changed: false,
+            notes: worked.notes,
+        });
+    }
+    let waits = waits_for_fencing(old, new).map(str::to_owned);
+    if let Some(mark) = &terms.shown {
+        let quorum = quorum(access)?;
+        let within_s = terms.confirm_within_s;
+        let tried = write_as_shown(access, old, new, quorum, &mark.digest, within_s)?;
+        if let Tried::Otherwise(seen) = tried {
+            let plan = Plan::of(change, worked, &seen);
+            return Err(Refusal::Otherwise(Box::new(plan)));
+        }
+    } else {
+        write_unseen(access, old, new, terms.confirm_within_s)?;
+    }
+    Ok(Committed {
+        changed: true,
+        notes: worked.notes.into_iter().chain(waits).collect(),
+    })
+}
+
+/// Has the daemon perform an action immediately. The status may still change between the last check
+/// and the action.
+fn deed(
+    access: &mut dyn Access,
+    change: &Change,
+    terms: &Terms,
+    old: Cib,
+) -> Result<Committed, Refusal> {
+    if terms.confirm_within_s.is_some() {
+        let text = format!("`{}` can't be rolled back automatically", change.line());
+        return Err(Failure::usage(text)
+            .cure("omit the confirmation timeout")
+            .into());
+    }
+    if let Some(mark) = &terms.shown {
+        let worked = change.worked(access, old)?;
+        let seen = foreseen(access, &worked)?;
+        if seen.digest() != mark.digest {
+            let plan = Plan::of(change, worked, &seen);
+            return Err(Refusal::Otherwise(Box::new(plan)));
+        }
+    }
+    let mut notes = Vec::new();
+    match change {
+        Change::Resource { id, deed } => deed.done(access, id, &mut notes)?,
+        Change::Node { name, deed } => deed.done(access, name)?,
+        Change::Text { .. } | Change::Rollback { .. } => {}
+    }
+    Ok(Committed {
+        changed: true,
+        notes,
+    })
+}
+
+/// Result of an attempt to write a previewed change.
+#[derive(Debug)]
+pub enum Tried {
+    /// The change was written.
+    Written,
+    /// The change was not written, because its effect is now this forecast.
+    Otherwise(Box<Forecast>),
+}
+
+/// Writes the new configuration if its forecast still matches the previewed `digest`.
+///
+/// # Errors
+/// Fails if the configuration has changed in the meantime, or if the write is rejected.
+pub fn write_as_shown(
+    access: &mut dyn Access,
+    old: &Element,
+    new: &Element,
+    quorum: Option<bool>,
+    digest: &str,
+    within_s: Option<u64>,
+) -> Result<Tried, Failure> {
+    let made_for = version_of(&Cib::new(old.clone()));
+    for _ in 0..TRIES {
+        let now = access.cib()?;
+        still_for(&made_for, &now)?;
+        let (old, new) = rebased(&now, new);
+        let again = foresee(&old, std::slice::from_ref(&new), quorum)?;
+        if again.digest() != digest {
+            return Ok(Tried::Otherwise(Box::new(again)));
+        }
+        match write(access, versioned(&old, &new), within_s) {
+            Ok(()) => return Ok(Tried::Written),
+            // A status update raced with the write; retry.
+            Err(_) if access.cib()?.version() != now.version() => {}
+            Err(failure) => return Err(failure),
+        }
+    }
+    Err(moved_on("the status changes too fast"))
+}
+
+/// Writes without a preview, as scripts expect, even if unrelated parts have changed in the
+/// meantime.
+pub fn write_unseen(
+    access: &mut dyn Access,
+    old: &Element,
+    new: &Element,
+    within_s: Option<u64>,
+) -> Result<bool, Failure> {
+    if within_s.is_none() {
+        return access.apply_patch(old, new);
+    }
+    let patch = patch::diff(old, new).without_versions();
+    let command = Command::new(Op::Patch, Target::Whole, Some(patch.to_element()));
+    write(access, command, within_s)?;
+    Ok(true)
+}
+
+fn write(
+    access: &mut dyn Access,
+    mut command: Command,
+    within_s: Option<u64>,
+) -> Result<(), Failure> {
+    "crm".clone_into(&mut command.origin.client);
+    match within_s {
+        None => access.write(command).map(drop),
+        Some(within_s) => access.try_out(command, within_s),
+    }
+}
+
+/// Returns the error for a commit that was rejected as outdated.
+pub fn moved_on(why: &str) -> Failure {
+    Failure::new(CrmExit::OLD, format!("nothing was changed: {why}"))
+        .cure("review the change and commit it again")
+}
+
+/// Checks that the preview was made for the current configuration.
+fn still_for(shown: &str, now: &Cib) -> Result<(), Failure> {
+    let now = version_of(now);
+    if shown == now {
+        return Ok(());
+    }
+    Err(moved_on(&format!(
+        "the configuration is {now} now, and this was made for {shown}"
+    )))
+}
+
+/// Returns the latest CIB, and a copy of it with the new configuration.
+fn rebased(now: &Cib, new: &Element) -> (Element, Element) {
+    let old = now.root().clone();
+    let mut changed = old.clone();
+    if let Some(configuration) = new.child("configuration") {
+        *changed.child_or_new("configuration") = configuration.clone();
+    }
+    (old, changed)
+}
+
+/// Builds a patch that applies only to the version of `old`.
+fn versioned(old: &Element, new: &Element) -> Command {
+    let mut patch = patch::diff(old, new);
+    if let Some(target) = &mut patch.target {
+        target.epoch += 1;
+        target.num_updates = 0;
+    }
+    Command::new(Op::Patch, Target::Whole, Some(patch.to_element()))
+}
+
+/// Confirms or rolls back the unconfirmed change.
+///
+/// # Errors
+/// Fails if no change is awaiting confirmation.
+pub fn end_trial(access: &mut dyn Access, keep: bool, comment: &str) -> Result<(), Failure> {
+    let comment = comment.to_owned();
+    access
+        .ask(AdminRequest::EndTrial { keep, comment })
+        .map(drop)
+}

@@ -1,0 +1,75 @@
+//! Fencing-related checks for changes: manual confirmation, and resources that wait for a fence
+//! device.
+
+use crate::{
+    cib::{Cib, status::node_state::NodeState},
+    ops::facts::facts_of,
+    policy::{
+        NodeIdx,
+        facts::{Facts, NodeKind},
+    },
+    rpc::ClusterStatus,
+    xml::Element,
+};
+
+/// Returns the warning shown before an operator confirms that a node is off.
+pub fn vouched(name: &str) -> String {
+    format!(
+        "You confirm that {name} is off: it is powered down or has been rebooted. If it is still \
+         running, recovered resources will be active twice and shared data will be destroyed."
+    )
+}
+
+/// Whether the cluster is in two-node mode, without a witness. The local CIB may then be older than
+/// the peer's.
+pub fn is_two_nodes(status: Option<&ClusterStatus>) -> bool {
+    status.is_some_and(|status| status.more["two_node"]["on"] == true)
+}
+
+/// Returns why the node needs no manual confirmation, if so.
+pub fn is_on(
+    cib: &Cib,
+    facts: &Facts,
+    at: NodeIdx,
+    status: Option<&ClusterStatus>,
+) -> Option<String> {
+    let it = &facts.nodes[at];
+    let name = it.name.as_str();
+    if is_two_nodes(status) {
+        return None;
+    }
+    let states = NodeState::all(cib);
+    let mut own = states.iter().filter(|state| state.id == *it.id);
+    if own.any(NodeState::is_active) {
+        return Some(format!("{name} is up, as far as the cluster knows"));
+    }
+    let known_off = facts.node_kind(at) == NodeKind::Cluster && !it.unclean;
+    known_off.then(|| format!("{name} is known to be off: no confirmation is needed"))
+}
+
+/// Returns why the node cannot be fenced, if so.
+pub(super) fn cannot_fence(cib: &Cib, name: &str) -> Option<String> {
+    let facts = facts_of(cib);
+    let why = match (facts.options.fencing_enabled, facts.fence_device_known) {
+        (true, true) => return None,
+        (false, _) => "fencing is off (stonith-enabled=false)",
+        (true, false) => "there is no fence device",
+    };
+    Some(format!("{name} can't be fenced: {why}"))
+}
+
+/// Returns a warning if newly added resources cannot start because no fence device is configured.
+pub fn waits_for_fencing(old: &Element, new: &Element) -> Option<&'static str> {
+    let run = |root: &Element| {
+        let all = root.descendants().filter(|it| it.tag() == "primitive");
+        all.filter(|it| it.get("class") != Some("stonith")).count()
+    };
+    if run(new) <= run(old) {
+        return None;
+    }
+    let facts = facts_of(&Cib::new(new.clone()));
+    (facts.options.fencing_enabled && !facts.fence_device_known).then_some(
+        "nothing starts yet: fencing is on, but there is no fence device. Configure one (`crm configure primitive fence1 \
+         stonith:AGENT params ...`), or do without: `crm configure property stonith-enabled=false`",
+    )
+}

@@ -1,0 +1,191 @@
+//! Preview of a change for the REST API and the web UI. The crm shell shows the same information
+//! before it prompts.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    access::Access,
+    analysis::forecast::{self, Forecast, Interruption, Object, Rail},
+    cib::{Cib, Version},
+    clock,
+    failure::Failure,
+    ops::cluster::cluster_status,
+    policy::Input,
+    show::changes::lines_changed,
+    terms::CrmExit,
+    xml::Element,
+};
+
+use super::{dry_run::Worked, fencing::waits_for_fencing, request::Change};
+
+/// Identifies a previewed plan, so that a commit has exactly the previewed effect.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Mark {
+    /// Configuration version that the plan was computed for: `ADMIN_EPOCH.EPOCH`.
+    pub version: String,
+    /// Digest of the planned actions and warnings.
+    pub digest: String,
+}
+
+/// Predicted effect of a change.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Plan {
+    /// Values to send back with the commit.
+    #[serde(flatten)]
+    pub mark: Mark,
+    /// The equivalent shell command.
+    pub command: String,
+    /// Configuration diff with passwords masked; empty if the configuration is unchanged.
+    pub diff: String,
+    /// Notes about the change.
+    pub notes: Vec<String>,
+    /// Changed configuration objects.
+    pub changed: Vec<Object>,
+    /// Planned actions, in order.
+    pub summary: Vec<String>,
+    /// Number of actions.
+    pub actions: usize,
+    /// Services that will be stopped, temporarily or permanently.
+    pub interrupted: Vec<Interrupted>,
+    /// Warnings to review before committing.
+    pub guard_rails: Vec<GuardRail>,
+    /// Whether the cluster converges after the change.
+    pub settles: bool,
+    /// Number of actions that are due even without the change.
+    pub due_anyway: usize,
+}
+
+/// Temporary or permanent downtime of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Interrupted {
+    /// Id of the primitive resource.
+    pub resource: String,
+    /// Whether only the promoted role is interrupted.
+    pub promoted_role: bool,
+    /// Whether the service remains stopped.
+    pub ends: bool,
+    /// Expected downtime in milliseconds, if the service is restored.
+    pub expected_ms: Option<u64>,
+    /// Whether every step has a recorded duration.
+    pub all_times_known: bool,
+    /// Downtime in milliseconds if every step takes its full timeout, if the service is restored.
+    pub worst_ms: Option<u64>,
+    /// Whether a node is fenced during the downtime, which adds to it.
+    pub fencing: bool,
+}
+
+/// A warning to review before committing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct GuardRail {
+    /// Machine-readable kind.
+    pub kind: &'static str,
+    /// Human-readable description.
+    pub text: String,
+}
+
+impl From<&Interruption> for Interrupted {
+    fn from(it: &Interruption) -> Self {
+        Self {
+            resource: it.rsc.clone(),
+            promoted_role: it.promoted,
+            ends: it.ms.is_none(),
+            expected_ms: it.ms,
+            all_times_known: it.known,
+            worst_ms: it.ms.map(|_| it.worst_ms),
+            fencing: it.fencing,
+        }
+    }
+}
+
+impl From<&Rail> for GuardRail {
+    fn from(rail: &Rail) -> Self {
+        Self {
+            kind: rail.kind(),
+            text: rail.to_string(),
+        }
+    }
+}
+
+impl Plan {
+    /// Whether the plan affects neither the configuration nor any resource.
+    pub fn is_nothing(&self) -> bool {
+        self.diff.is_empty() && self.actions == 0
+    }
+
+    pub(super) fn of(change: &Change, worked: Worked, seen: &Forecast) -> Self {
+        let (old, new) = (worked.old.root(), worked.end());
+        let part = |root: &Element| root.child("configuration").cloned();
+        let diff = match (part(old), part(new)) {
+            (Some(old), Some(new)) if old != new => lines_changed(&old, &new),
+            _ => String::new(),
+        };
+        let waits = waits_for_fencing(old, new).map(str::to_owned);
+        Self {
+            mark: Mark {
+                version: version_of(&worked.old),
+                digest: seen.digest(),
+            },
+            command: change.line(),
+            diff,
+            changed: seen.objects.clone(),
+            summary: seen.deeds.clone(),
+            actions: seen.actions,
+            interrupted: seen.interruptions.iter().map(Interrupted::from).collect(),
+            guard_rails: seen.rails.iter().map(GuardRail::from).collect(),
+            settles: seen.settles,
+            due_anyway: seen.due_anyway,
+            notes: worked.notes.into_iter().chain(waits).collect(),
+        }
+    }
+}
+
+/// Returns the part of the CIB version that configuration changes increment.
+pub fn version_of(cib: &Cib) -> String {
+    let Version {
+        admin_epoch, epoch, ..
+    } = cib.version();
+    format!("{admin_epoch}.{epoch}")
+}
+
+/// Computes the effect of a change without applying it.
+///
+/// # Errors
+/// Fails if the change is invalid, or if the user may not read enough of the CIB to compute its
+/// effect.
+pub fn plan(access: &mut dyn Access, change: &Change) -> Result<Plan, Failure> {
+    let old = access.deciding()?;
+    let worked = change.worked(access, old)?;
+    let seen = foreseen(access, &worked)?;
+    Ok(Plan::of(change, worked, &seen))
+}
+
+pub(super) fn foreseen(access: &mut dyn Access, worked: &Worked) -> Result<Forecast, Failure> {
+    let quorum = quorum(access)?;
+    foresee(worked.old.root(), &worked.steps, quorum)
+}
+
+/// Whether the cluster has quorum; `None` for a CIB file.
+pub fn quorum(access: &mut dyn Access) -> Result<Option<bool>, Failure> {
+    match access.live() {
+        true => Ok(Some(cluster_status(access)?.quorate)),
+        false => Ok(None),
+    }
+}
+
+/// Forecasts the effect of applying `steps` in order.
+pub fn foresee(
+    old: &Element,
+    steps: &[Element],
+    quorum: Option<bool>,
+) -> Result<Forecast, Failure> {
+    let input = Input {
+        quorum,
+        ..clock::input_at(clock::wall_s())
+    };
+    forecast::forecast(old, steps, &input)
+        .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))
+}

@@ -1,0 +1,369 @@
+//! Tests on a small in-memory cluster that commits match their previews.
+
+use super::{copy::Copy, *};
+use crate::{
+    access::Access,
+    analysis::forecast,
+    cib::{Cib, Command, Op, Target},
+    clock,
+    failure::Failure,
+    terms::CrmExit,
+    xml::{Element, Limits, parse},
+};
+
+/// Builds a two-node cluster with `vip` running on one node, and a fence device.
+fn cluster() -> Copy {
+    let dummy =
+        |id: &str| format!("<primitive id='{id}' class='ocf' provider='systole' type='Dummy'/>");
+    let text = format!(
+        "<cib validate-with='pacemaker-4.0' have-quorum='1' dc-uuid='1' admin_epoch='0' epoch='5' num_updates='1'>\
+         <configuration><crm_config><cluster_property_set id='o'/></crm_config>\
+         <nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources>{}{}\
+         <primitive id='f' class='stonith' type='fence_dummy'/></resources><constraints/></configuration><status>\
+         <node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member' expected='member'/>\
+         <node_state id='2' uname='n2' in_ccm='true' crmd='online' join='member' expected='member'/></status></cib>",
+        dummy("vip"),
+        dummy("db"),
+    );
+    let cib = parse(&text, &Limits::CIB).expect("well-formed");
+    let input = clock::input_at(clock::wall_s());
+    let played = forecast::play(&cib, &input).expect("it can be played");
+    assert!(played.settled);
+    Copy(Cib::new(played.cib))
+}
+
+fn to(id: &str, deed: RscDeed) -> Change {
+    let id = id.to_owned();
+    Change::Resource { id, deed }
+}
+
+fn node(name: &str, deed: NodeDeed) -> Change {
+    let name = name.to_owned();
+    Change::Node { name, deed }
+}
+
+fn moved(id: &str, to_node: &str) -> Change {
+    let node = Some(to_node.to_owned());
+    let lasting = Lasting::Seconds(1800);
+    to(id, RscDeed::Move { node, lasting })
+}
+
+fn runs_on(cluster: &mut Copy, id: &str) -> Option<String> {
+    let cib = cluster.cib().expect("in memory");
+    crate::ops::facts::running_on(&crate::ops::facts::facts_of(&cib), id)
+}
+
+/// Modifies the CIB as another client would.
+fn write(cluster: &mut Copy, work: impl FnOnce(&mut Element)) {
+    let mut root = cluster.0.root().clone();
+    work(&mut root);
+    let command = Command::new(Op::Replace, Target::Whole, Some(root));
+    cluster.write(command).expect("it fits the schema");
+}
+
+fn failed(refusal: Refusal) -> Failure {
+    match refusal {
+        Refusal::Failed(failure) => failure,
+        Refusal::Otherwise(plan) => panic!("another plan: {plan:?}"),
+    }
+}
+
+#[test]
+fn plan_changes_nothing_and_commit_applies_it() {
+    let mut cluster = cluster();
+    let before = cluster.0.clone();
+    let change = to("vip", RscDeed::Stop);
+    let told = plan(&mut cluster, &change).expect("it can be foreseen");
+    assert_eq!(cluster.0.root(), before.root());
+    assert_eq!(told.command, "crm resource stop vip");
+    assert_eq!(told.mark.version, version_of(&before));
+    let kinds: Vec<&str> = told.guard_rails.iter().map(|rail| rail.kind).collect();
+    assert_eq!(kinds, ["runs-nowhere"]);
+    let [away] = told.interrupted.as_slice() else {
+        panic!("{:?}", told.interrupted);
+    };
+    assert!(away.ends && away.expected_ms.is_none() && away.worst_ms.is_none());
+    assert!(told.diff.contains("target-role=Stopped"), "{}", told.diff);
+
+    let terms = Terms {
+        shown: Some(told.mark),
+        ..Terms::default()
+    };
+    let done = commit(&mut cluster, &change, &terms).expect("nothing moved on");
+    assert!(done.changed);
+    let again = plan(&mut cluster, &change).expect("it can be foreseen");
+    assert!(again.diff.is_empty(), "{}", again.diff);
+    let old = commit(&mut cluster, &change, &terms).expect_err("it was for another one");
+    assert_eq!(failed(old).exit, CrmExit::OLD);
+}
+
+#[test]
+fn status_change_rejects_commit_only_if_plan_differs() {
+    let mut cluster = cluster();
+    let from = runs_on(&mut cluster, "vip").expect("it runs");
+    let (there, id) = if from == "n1" {
+        ("n2", "2")
+    } else {
+        ("n1", "1")
+    };
+    let change = moved("vip", there);
+    let told = plan(&mut cluster, &change).expect("it can be foreseen");
+    assert_eq!(
+        told.command,
+        format!("crm resource move vip {there} for 30m")
+    );
+    assert!(told.interrupted.iter().any(|it| !it.ends), "{told:?}");
+    let terms = Terms {
+        shown: Some(told.mark.clone()),
+        ..Terms::default()
+    };
+    let mut other = Copy(cluster.0.clone());
+    write(&mut other, |root| {
+        root.child_or_new("status").push(
+            Element::new("node_state")
+                .with("id", "3")
+                .with("uname", "n3"),
+        );
+    });
+    assert_eq!(version_of(&other.0), told.mark.version);
+    assert!(
+        commit(&mut other, &change, &terms)
+            .expect("it moves")
+            .changed
+    );
+
+    write(&mut cluster, |root| {
+        let status = root.child_or_new("status");
+        let mut states = status.children_mut();
+        let state = states.find(|state| state.id() == Some(id)).expect("there");
+        state.set("crmd", "offline");
+        state.set("in_ccm", "false");
+        state.set("join", "down");
+        state.set("expected", "down");
+    });
+    match commit(&mut cluster, &change, &terms) {
+        Err(Refusal::Otherwise(now)) => {
+            assert_ne!(now.mark.digest, told.mark.digest);
+            assert!(
+                now.notes
+                    .iter()
+                    .any(|note| note.contains("must be fenced first")),
+                "{now:?}"
+            );
+        }
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn plans_restart_fencing_and_manual_confirmation() {
+    let mut cluster = cluster();
+    let told = plan(&mut cluster, &to("vip", RscDeed::Restart)).expect("it can be foreseen");
+    assert!(told.diff.is_empty() && told.changed.is_empty());
+    let away: Vec<_> = told
+        .interrupted
+        .iter()
+        .map(|it| (it.resource.as_str(), it.ends))
+        .collect();
+    assert_eq!(away, [("vip", false)]);
+
+    let from = runs_on(&mut cluster, "vip").expect("it runs");
+    let told = plan(&mut cluster, &node(&from, NodeDeed::Fence)).expect("it can be foreseen");
+    assert!(
+        told.guard_rails.iter().any(|rail| rail.kind == "fences"),
+        "{told:?}"
+    );
+    assert!(
+        told.interrupted
+            .iter()
+            .any(|it| it.resource == "vip" && it.fencing)
+    );
+
+    let told = plan(&mut cluster, &node(&from, NodeDeed::Confirm)).expect("it can be foreseen");
+    assert!(told.is_nothing(), "{told:?}");
+    assert!(told.notes[0].contains("is up"), "{:?}", told.notes);
+
+    let nobody = plan(&mut cluster, &node("n7", NodeDeed::Online)).expect_err("no such node");
+    assert_eq!(nobody.exit, CrmExit::NO_SUCH);
+}
+
+#[test]
+fn text_updates_or_replaces_and_errors_have_a_location() {
+    let text = |text: &str, how: How| Change::Text {
+        text: text.to_owned(),
+        language: None,
+        how,
+    };
+    let mut cluster = cluster();
+    let more = text("primitive web ocf:systole:Dummy", How::Update);
+    let told = plan(&mut cluster, &more).expect("it can be foreseen");
+    assert!(
+        told.summary.iter().any(|line| line.contains("web")),
+        "{told:?}"
+    );
+    assert_eq!(told.guard_rails, []);
+    let less = text("primitive web ocf:systole:Dummy", How::Replace);
+    let told = plan(&mut cluster, &less).expect("it can be foreseen");
+    assert!(
+        told.guard_rails
+            .iter()
+            .any(|rail| rail.kind == "deletes-running"),
+        "{told:?}"
+    );
+    let wrong = plan(
+        &mut cluster,
+        &text("primitive web\nprimitve x y", How::Update),
+    );
+    let wrong = wrong.expect_err("no such word");
+    assert_eq!(wrong.exit, CrmExit::CONFIG);
+    assert!(wrong.source.is_some());
+}
+
+#[test]
+fn daemon_actions_reject_confirmation_timeout() {
+    let mut cluster = cluster();
+    let terms = Terms {
+        confirm_within_s: Some(300),
+        ..Terms::default()
+    };
+    let refused = commit(&mut cluster, &to("vip", RscDeed::Restart), &terms);
+    let refused = failed(refused.expect_err("a restart"));
+    assert_eq!(refused.exit, CrmExit::USAGE);
+    assert!(refused.message.contains("crm resource restart vip"));
+}
+
+const DATABASE: &str = "primitive db ocf:systole:Dummy\nlocation near db 5: n1\n";
+const AGENT_STATE: &str = "location drbd-fence-by-handler-r0-db db -inf: n2\n\
+    property redis_replication: db_REPL_INFO=n1\nnode n2 attributes db-data-status=DISCONNECT\n";
+
+fn load(cluster: &mut Copy, source: &str, how: How) -> Committed {
+    let change = Change::Text {
+        text: source.to_owned(),
+        language: None,
+        how,
+    };
+    commit(cluster, &change, &Terms::default()).expect("it is valid")
+}
+
+fn configuration(cluster: &Copy) -> Element {
+    cluster.0.configuration().expect("it has one").clone()
+}
+
+#[test]
+fn replacing_the_configuration_keeps_agent_state() {
+    let mut cluster = cluster();
+    load(&mut cluster, DATABASE, How::Replace);
+    load(&mut cluster, AGENT_STATE, How::Update);
+    let before = configuration(&cluster);
+    let stale = format!("{DATABASE}property redis_replication: db_REPL_INFO=n2\n");
+    for text in [DATABASE, &stale] {
+        let done = load(&mut cluster, text, How::Replace);
+        assert_eq!(configuration(&cluster), before);
+        assert!(!done.changed && done.notes.concat().contains("drbd-fence-by-handler-r0-db"));
+    }
+    load(
+        &mut cluster,
+        &format!("node n2 attributes a=b\n{DATABASE}"),
+        How::Replace,
+    );
+    assert!(configuration(&cluster).to_string().contains("DISCONNECT"));
+    // The constraint cannot outlive its resource.
+    let done = load(
+        &mut cluster,
+        "primitive other ocf:systole:Dummy",
+        How::Replace,
+    );
+    assert!(
+        done.notes
+            .concat()
+            .contains("removes drbd-fence-by-handler-r0-db")
+    );
+}
+
+#[test]
+fn an_earlier_configuration_gets_the_current_agent_state() {
+    use crate::ops::agent_state::{changed, is_only_difference, synchronize};
+    let mut cluster = cluster();
+    load(&mut cluster, DATABASE, How::Replace);
+    let without = configuration(&cluster);
+    load(&mut cluster, AGENT_STATE, How::Update);
+    let with = configuration(&cluster);
+    assert!(is_only_difference(&without, &with));
+    for (then, now) in [(&without, &with), (&with, &without)] {
+        let mut recalled = then.clone();
+        synchronize(&mut recalled, now, &Default::default());
+        assert_eq!(&recalled, now);
+        // Undoing an operator's own change to agent state restores it.
+        let mut recalled = then.clone();
+        synchronize(&mut recalled, now, &changed(then, now));
+        assert_eq!(&recalled, then);
+    }
+}
+
+#[test]
+fn dropped_maintenance_and_bans_are_reported() {
+    let mut cluster = cluster();
+    let holds = "primitive db ocf:systole:Dummy meta maintenance=true\n\
+        property maintenance-mode=true\nlocation cli-ban-db-on-n2 db -inf: n2\n";
+    load(&mut cluster, holds, How::Replace);
+    let notes = load(&mut cluster, DATABASE, How::Replace).notes.concat();
+    for part in [
+        "maintenance-mode off",
+        "maintenance of db",
+        "ban cli-ban-db-on-n2",
+    ] {
+        assert!(notes.contains(part), "{notes}");
+    }
+}
+
+/// A cluster that settles after every write, and records where `web` then runs.
+struct Settling(Copy, Vec<Vec<String>>);
+
+impl Access for Settling {
+    fn cib(&mut self) -> Result<Cib, Failure> {
+        self.0.cib()
+    }
+
+    fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {
+        use crate::ops::facts::{facts_of, places};
+        let answer = self.0.write(command)?;
+        let played = forecast::play(self.0.0.root(), &clock::input_at(clock::wall_s()));
+        self.0.0 = Cib::new(played.expect("it can be played").cib);
+        let facts = facts_of(&self.0.0);
+        let nodes = places(&facts, "web").into_iter();
+        let mut nodes: Vec<_> = nodes.map(|it| facts.nodes[it.0].name.to_string()).collect();
+        nodes.sort();
+        self.1.push(nodes);
+        Ok(answer)
+    }
+
+    fn ask(
+        &mut self,
+        request: crate::rpc::AdminRequest,
+    ) -> Result<crate::rpc::AdminAnswer, Failure> {
+        self.0.ask(request)
+    }
+
+    fn live(&self) -> bool {
+        true
+    }
+}
+
+#[test]
+fn a_clone_restarts_on_one_node_only() {
+    use crate::ops::{moves, restart::restart_on};
+    let mut cluster = cluster();
+    let text = "primitive web ocf:systole:Dummy\nclone webs web\n";
+    load(&mut cluster, text, How::Update);
+    let mut cluster = Settling(cluster, Vec::new());
+    moves::put(&mut cluster, "vip", "n1", true, None).expect("it is valid");
+    let before = configuration(&cluster.0);
+    for id in ["webs", "web"] {
+        cluster.1.clear();
+        restart_on(&mut cluster, id, "n2").expect("it runs there");
+        assert_eq!(cluster.1, [vec!["n1"], vec!["n1", "n2"]]);
+        assert_eq!(configuration(&cluster.0), before);
+    }
+    let refused = restart_on(&mut cluster, "vip", "n2").expect_err("it runs on n1");
+    assert_eq!(refused.exit, CrmExit::NO_SUCH);
+}

@@ -1,0 +1,29 @@
+//! Decodes user-supplied files as text.
+
+use crate::{
+    failure::Failure,
+    terms::{
+        CrmExit,
+        encoding::{self, Illegible, Written},
+    },
+};
+
+/// Decodes a file, detecting its encoding.
+pub fn read<'a>(name: &str, bytes: &'a [u8]) -> Result<Written<'a>, Failure> {
+    encoding::read(bytes).map_err(|why| {
+        let at = match &why {
+            Illegible::Binary(line) => format!("{name}:{line}: this is not text"),
+            why => format!("{name}: {why}"),
+        };
+        Failure::new(CrmExit::DATA, at).cure("nothing was changed; save it as UTF-8")
+    })
+}
+
+/// Like `read`, and also returns a warning if the encoding was guessed.
+pub fn text(name: &str, bytes: &[u8]) -> Result<(String, Option<String>), Failure> {
+    let written = read(name, bytes)?;
+    let guessed = written.guessed_from_line.map(|line| {
+        format!("{name}: line {line} is not UTF-8, and was read as Latin-1; save the file as UTF-8 to be sure")
+    });
+    Ok((written.text.into_owned(), guessed))
+}

@@ -1,0 +1,156 @@
+//! User-facing errors: a message, the offending source span, a hint and the exit code.
+
+use std::{fmt, io::stderr, ops::Range};
+
+use miette::{Diagnostic, GraphicalReportHandler, GraphicalTheme, LabeledSpan, SourceCode};
+
+use super::{
+    out::{Out, visible, visible_in_place},
+    terminal,
+};
+use crate::{cib, language::SyntaxError, terms::CrmExit};
+
+/// Width of the source excerpt when the output is not a terminal.
+const WIDTH: usize = 100;
+
+/// The error of a rejected or failed command.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Failure {
+    /// Exit code of the program.
+    pub exit: CrmExit,
+    /// The problem, naming the affected object.
+    pub message: String,
+    /// A hint on how to fix it.
+    pub help: Option<String>,
+    /// The source text and the offending span.
+    pub source: Option<(String, Range<usize>)>,
+}
+
+impl Failure {
+    /// Creates an error.
+    pub fn new(exit: CrmExit, message: impl Into<String>) -> Self {
+        Failure {
+            exit,
+            message: message.into(),
+            help: None,
+            source: None,
+        }
+    }
+
+    /// Creates a usage error.
+    pub fn usage(message: impl Into<String>) -> Self {
+        Failure::new(CrmExit::USAGE, message)
+    }
+
+    /// Adds a hint.
+    #[must_use]
+    pub fn cure(mut self, help: impl Into<String>) -> Self {
+        self.help = Some(help.into());
+        self
+    }
+
+    /// Creates an error that points into a source text.
+    pub fn syntax(error: SyntaxError, source: &str, exit: CrmExit) -> Self {
+        Failure {
+            exit,
+            message: error.message,
+            help: error.help,
+            source: Some((source.to_owned(), error.span)),
+        }
+    }
+
+    /// Prints the error. Failures to write to standard error are ignored.
+    pub fn tell(&self, errors: &mut Out, colour: bool) {
+        if self.message.is_empty() {
+            return;
+        }
+        let shown = errors.is_terminal().then(|| self.visible());
+        let theme = if colour {
+            GraphicalTheme::unicode()
+        } else {
+            GraphicalTheme::none()
+        };
+        let mut text = String::new();
+        // Wrap only on a terminal: scripts expect a message on one line.
+        let columns = shown.as_ref().map(|_| terminal::size(stderr()).0);
+        let handler = GraphicalReportHandler::new_themed(theme)
+            .with_width(columns.unwrap_or(WIDTH))
+            .with_wrap_lines(columns.is_some());
+        let shown = shown.as_ref().unwrap_or(self);
+        if handler.render_report(&mut text, shown).is_err() {
+            text = format!("{shown}\n");
+        }
+        let _ = errors.paint(text.trim_start_matches('\n'));
+    }
+
+    /// Returns a copy with control characters escaped for a terminal, since it may contain user
+    /// input.
+    fn visible(&self) -> Self {
+        let source = self.source.as_ref();
+        Self {
+            exit: self.exit,
+            message: visible(&self.message).into_owned(),
+            help: self.help.as_ref().map(|help| visible(help).into_owned()),
+            source: source.map(|(text, span)| (visible_in_place(text), span.clone())),
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Failure {}
+
+impl Diagnostic for Failure {
+    fn help<'a>(&'a self) -> Option<Box<dyn fmt::Display + 'a>> {
+        self.help
+            .as_ref()
+            .map(|help| Box::new(help) as Box<dyn fmt::Display>)
+    }
+
+    fn source_code(&self) -> Option<&dyn SourceCode> {
+        self.source
+            .as_ref()
+            .map(|(text, _)| text as &dyn SourceCode)
+    }
+
+    fn labels(&self) -> Option<Box<dyn Iterator<Item = LabeledSpan> + '_>> {
+        let (_, span) = self.source.as_ref()?;
+        let label = LabeledSpan::new_with_span(Some("here".to_owned()), span.clone());
+        Some(Box::new(std::iter::once(label)))
+    }
+}
+
+impl From<cib::Error> for Failure {
+    fn from(error: cib::Error) -> Self {
+        Failure::new(error.exit(), error.to_string())
+    }
+}
+
+impl From<std::io::Error> for Failure {
+    fn from(error: std::io::Error) -> Self {
+        if error.kind() == std::io::ErrorKind::BrokenPipe {
+            // The reader closed the pipe; print no message.
+            return Failure::new(CrmExit::IO, "");
+        }
+        let exit = match error.kind() {
+            std::io::ErrorKind::NotFound => CrmExit::NO_INPUT,
+            std::io::ErrorKind::PermissionDenied => CrmExit::INSUFFICIENT_PRIV,
+            _ => CrmExit::IO,
+        };
+        Failure::new(exit, error.to_string())
+    }
+}
+
+/// Returns the system's message for an errno value.
+#[doc(hidden)]
+pub fn system_text(code: i32) -> String {
+    let text = std::io::Error::from_raw_os_error(code).to_string();
+    match text.strip_suffix(&format!(" (os error {code})")) {
+        Some(text) => text.to_owned(),
+        None => text,
+    }
+}

@@ -1,0 +1,254 @@
+//! Locally installed agents: their locations, names and metadata.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    agents,
+    executor::{self, agent::Place},
+    failure::Failure,
+    fencer,
+    terms::{AgentName, CrmExit},
+};
+
+/// Provider name of the built-in agents.
+const OURS: &str = "systole";
+
+/// Supported agent standards.
+pub const STANDARDS: [&str; 5] = ["ocf", "lsb", "service", "systemd", "stonith"];
+
+/// Providers that have an OCF agent of this name.
+pub fn alternatives(kind: &str) -> Result<BTreeSet<String>, Failure> {
+    let mut names = ocf_providers();
+    names.retain(|provider| ocf_agents(provider).contains(kind));
+    if names.is_empty() {
+        return Err(Failure::new(
+            CrmExit::NO_SUCH,
+            format!("No OCF providers found for agent {kind}"),
+        ));
+    }
+    Ok(names)
+}
+
+/// Omits built-in agents whose name another provider also uses. Clients resolve a name without a
+/// provider to the one provider that has it, and reject ambiguous names.
+pub fn without_doubles(provider: &str, mut names: BTreeSet<String>) -> BTreeSet<String> {
+    if provider == OURS {
+        let mut others = ocf_providers();
+        others.remove(OURS);
+        let others: BTreeSet<String> = others.iter().flat_map(|it| ocf_agents(it)).collect();
+        names.retain(|name| !others.contains(name));
+    }
+    names
+}
+
+/// Omits the built-in provider if another provider has the same agent.
+pub fn without_ours(mut providers: BTreeSet<String>) -> BTreeSet<String> {
+    if providers.len() > 1 {
+        providers.remove(OURS);
+    }
+    providers
+}
+
+/// Lists the agents of a standard, optionally limited to one provider.
+pub fn of(standard: &str, provider: Option<&str>) -> Result<BTreeSet<String>, Failure> {
+    let names = match (standard, provider) {
+        ("ocf", Some(provider)) => ocf_agents(provider),
+        ("ocf", None) => ocf_providers()
+            .iter()
+            .flat_map(|provider| ocf_agents(provider))
+            .collect(),
+        ("stonith", _) => fence_agents(),
+        ("lsb", _) => programs(Path::new("/etc/init.d")),
+        ("systemd", _) => units(),
+        ("service", _) => {
+            let mut names = programs(Path::new("/etc/init.d"));
+            names.extend(units());
+            names
+        }
+        _ => BTreeSet::new(),
+    };
+    if names.is_empty() {
+        let of = provider
+            .map(|provider| format!(" and provider '{provider}'"))
+            .unwrap_or_default();
+        let message = format!("No agents found for standard '{standard}'{of}");
+        return Err(Failure::new(CrmExit::ERROR, message)
+            .cure(format!("the standards are {}", STANDARDS.join(", "))));
+    }
+    Ok(names)
+}
+
+/// Returns an agent's raw metadata.
+pub fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
+    let name: AgentName = agent.parse().map_err(|_| {
+        Failure::new(
+            CrmExit::NO_SUCH,
+            format!("'{agent}' is not a valid agent name"),
+        )
+        .cure("use the format CLASS[:PROVIDER]:TYPE")
+    })?;
+    // Fence agents share a directory with other system binaries, which would run normally instead
+    // of printing metadata.
+    if name.is_fencing() && !name.kind.starts_with("fence_") {
+        let why = format!("{agent} is not a fence agent: fence agent names begin with fence_");
+        return Err(Failure::new(CrmExit::NO_SUCH, why).cure("crm ra list stonith"));
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let text = runtime
+        .block_on(executor::driver::metadata_text(&place(), &name))
+        .map_err(|error| {
+            Failure::new(
+                CrmExit::NO_SUCH,
+                format!("Metadata query for {agent} failed: {error}"),
+            )
+        })?;
+    Ok((name, text))
+}
+
+/// Returns the local agent search paths, the same as the daemon uses.
+pub fn place() -> Place {
+    let folder = |name: &str, default: &str| {
+        PathBuf::from(std::env::var_os(name).unwrap_or_else(|| default.into()))
+    };
+    // The daemon installs these in its data directory; clients run the tools with an empty
+    // environment.
+    let paths = crate::rpc::Paths::from_env();
+    let data = &paths.data;
+    let own = |name: &str, below: &str| {
+        std::env::var_os(name).map_or_else(|| data.join(below), PathBuf::from)
+    };
+    let own_agents = own("SYSTOLE_AGENTS", "agents");
+    let fence = own_agents.join("fence");
+    Place {
+        node: "localhost".into(),
+        ocf_root: folder("OCF_ROOT", "/usr/lib/ocf"),
+        own_agents,
+        tools: own("HA_SBIN_DIR", "tools"),
+        rsctmp: std::env::var_os("HA_RSCTMP").map_or_else(|| paths.agent_state(), PathBuf::from),
+        secrets: data.join("secrets"),
+        fence_agents: vec!["/usr/sbin".into(), "/usr/local/sbin".into(), fence],
+        bus: None,
+        units: "/run/systemd/system".into(),
+        extra_env: Vec::new(),
+    }
+}
+
+/// Lists installed and built-in fence agents.
+pub fn fence_agents() -> BTreeSet<String> {
+    let place = place();
+    let own = place.own_agents.join("fence");
+    let folders = place.fence_agents.iter().chain(std::iter::once(&own));
+    folders
+        .flat_map(|folder| programs(folder))
+        .filter(|name| name.starts_with("fence_"))
+        .collect()
+}
+
+/// Validates parameters with a fence agent. Returns its exit status (or why there is none) and its
+/// output.
+pub fn validate_fence_agent(
+    agent: &str,
+    params: &BTreeMap<String, String>,
+    timeout_ms: u64,
+) -> Result<(Result<i32, String>, String), Failure> {
+    let place = place();
+    let place = fencer::agent::Place {
+        agents: place.fence_agents.clone(),
+        path: place.path(),
+        secrets: place.secrets.clone(),
+        extra_env: place.extra_env.clone(),
+    };
+    let device = fencer::Device {
+        id: "validate".into(),
+        agent: agent.to_owned(),
+        params: params.clone(),
+        provides_unfencing: false,
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let asked = fencer::agent::ask(&place, &device, "validate-all", timeout_ms);
+    let (result, said) = runtime.block_on(asked);
+    Ok((result.map_err(|why| why.to_string()), said))
+}
+
+/// Returns the OCF agent directories: the system's, and the built-in one in both layouts.
+fn ocf_folders() -> [std::path::PathBuf; 3] {
+    let place = place();
+    [
+        place.ocf_root.join("resource.d"),
+        place.own_agents.join("ocf"),
+        place.own_agents,
+    ]
+}
+
+/// Providers of OCF agents.
+pub fn ocf_providers() -> BTreeSet<String> {
+    let mut names = BTreeSet::from([OURS.to_owned()]);
+    for entry in ocf_folders()
+        .iter()
+        .filter_map(|folder| std::fs::read_dir(folder).ok())
+    {
+        for entry in entry.flatten().filter(|entry| entry.path().is_dir()) {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            // Skip the entries of the built-in agent directory that are not providers.
+            if !name.starts_with('.') && !matches!(name.as_str(), "ocf" | "fence" | "lib") {
+                names.insert(name);
+            }
+        }
+    }
+    names
+}
+
+fn ocf_agents(provider: &str) -> BTreeSet<String> {
+    if provider.contains('/') {
+        return BTreeSet::new();
+    }
+    let folders = ocf_folders();
+    let folders = folders.iter().map(|folder| folder.join(provider));
+    let mut names: BTreeSet<String> = folders.flat_map(|folder| programs(&folder)).collect();
+    if provider == OURS {
+        // Built-in agents are part of this binary, even if they are not installed on disk.
+        names.extend(agents::OCF.iter().map(|(name, _)| (*name).to_owned()));
+        names.extend(agents::NATIVE.iter().map(|name| (*name).to_owned()));
+    }
+    names
+}
+
+/// Lists the executables in a directory.
+fn programs(folder: &Path) -> BTreeSet<String> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries
+        .filter(|entry| {
+            std::fs::metadata(entry.path())
+                .is_ok_and(|data| data.is_file() && data.permissions().mode() & 0o111 != 0)
+        })
+        .map(|entry| entry.file_name().to_string_lossy().into_owned())
+        .filter(|name| !name.starts_with('.'))
+        .collect()
+}
+
+/// Lists systemd services, based on their unit files.
+fn units() -> BTreeSet<String> {
+    let folders = [
+        "/etc/systemd/system",
+        "/run/systemd/system",
+        "/usr/lib/systemd/system",
+    ];
+    let entries = folders
+        .iter()
+        .filter_map(|folder| std::fs::read_dir(folder).ok())
+        .flat_map(Iterator::flatten);
+    entries
+        .filter_map(|entry| {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            name.strip_suffix(".service").map(str::to_owned)
+        })
+        .collect()
+}

@@ -1,0 +1,180 @@
+//! The configuration history stored on every node: the author and affected objects of each change.
+
+use std::collections::BTreeMap;
+
+use std::collections::BTreeSet;
+
+use super::agent_state;
+use crate::{
+    access::{Access, unexpected},
+    cib::{Cib, config::moves::Move, upgrade},
+    clock,
+    failure::Failure,
+    language::Document,
+    rpc::{AdminAnswer, AdminRequest},
+    terms::CrmExit,
+    xml::{Element, Limits, parse},
+};
+
+pub use crate::raft::HistoryEntry;
+
+use super::configuration::Session;
+
+/// Fetches history entries, replacing node ids with node names.
+pub fn entries(
+    access: &mut dyn Access,
+    request: AdminRequest,
+) -> Result<Vec<HistoryEntry>, Failure> {
+    let mut entries = match access.ask(request)? {
+        AdminAnswer::History(entries) => entries,
+        other => return Err(unexpected(&other)),
+    };
+    let root = access.cib()?.into_root();
+    let nodes = root.descend(&["configuration", "nodes"]).into_iter();
+    let names: BTreeMap<&str, &str> = nodes
+        .flat_map(Element::children)
+        .filter_map(|node| Some((node.id()?, node.get("uname")?)))
+        .collect();
+    let objects = entries.iter_mut().flat_map(|entry| &mut entry.objects);
+    for touched in objects {
+        if let Some(name) = names.get(touched.id.as_str()) {
+            touched.id = (*name).to_owned();
+        }
+    }
+    Ok(entries)
+}
+
+/// Fetches the change with this number.
+pub fn entry(access: &mut dyn Access, number: u64) -> Result<HistoryEntry, Failure> {
+    let mut found = entries(access, AdminRequest::Show { number })?;
+    found.pop().ok_or_else(|| {
+        Failure::new(
+            CrmExit::NO_SUCH,
+            format!("change {number} is not in the history"),
+        )
+    })
+}
+
+/// Returns the configuration after a change.
+pub fn configuration(entry: &HistoryEntry) -> Result<Element, Failure> {
+    let number = entry.number;
+    let Some(text) = &entry.configuration else {
+        return Err(Failure::new(
+            CrmExit::NO_SUCH,
+            format!("the configuration after change {number} is no longer stored"),
+        )
+        .cure(
+            "only the latest 50 are stored (at most 4 MiB in total); crm cib show describes a \
+             change",
+        ));
+    };
+    parse(text.as_bytes(), &Limits::STORED)
+        .map_err(|error| Failure::new(CrmExit::PROTOCOL, format!("change {number}: {error}")))
+}
+
+/// Gives an earlier configuration the current node list. Membership is not configuration: node
+/// attributes are restored, but nodes are not.
+pub fn with_nodes_of(mut then: Element, now: &Element) -> Element {
+    let old = then.child("nodes").cloned();
+    let mut nodes = now
+        .child("nodes")
+        .cloned()
+        .unwrap_or_else(|| Element::new("nodes"));
+    for node in nodes.children_mut() {
+        let known = old
+            .as_ref()
+            .and_then(|old| node.id().and_then(|id| old.child_by_id("node", id)));
+        if let Some(known) = known.filter(|known| known.get("uname") == node.get("uname")) {
+            *node = known.clone();
+        }
+    }
+    *then.child_or_new("nodes") = nodes;
+    then
+}
+
+/// Replaces the session's configuration with an earlier one, keeping the current nodes and the
+/// current agent state, except for the keys in `reverted`.
+pub fn recall(session: &mut Session, then: Element, reverted: &BTreeSet<String>) {
+    let now = session.document.configuration().clone();
+    let mut whole = session.base.root().clone();
+    *whole.child_or_new("configuration") = with_nodes_of(then, &now);
+    let then = upgrade::recalled(&whole).child("configuration").cloned();
+    let mut then = then.unwrap_or_else(|| now.clone());
+    agent_state::synchronize(&mut then, &now, reverted);
+    session.document = Document::new(then);
+}
+
+/// Formats the author of a change, with the uid reported by the kernel.
+pub fn author(entry: &HistoryEntry) -> String {
+    match (entry.user.as_str(), entry.uid) {
+        ("", None) => "the cluster".to_owned(),
+        ("", Some(uid)) => format!("uid {uid}"),
+        (user, None) => user.to_owned(),
+        (user, Some(uid)) => format!("{user} ({uid})"),
+    }
+}
+
+/// A constraint created by move or ban, with its author if the configuration history has it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Wish {
+    /// The constraint.
+    pub what: Move,
+    /// The user who created it.
+    pub by: Option<String>,
+    /// Creation time, in seconds since the Unix epoch.
+    pub since_s: Option<i64>,
+}
+
+/// Returns the move and ban constraints with their author and time, which are unknown offline.
+pub fn wishes(access: &mut dyn Access, cib: &Cib) -> Vec<Wish> {
+    let moves = Move::all(cib.root(), clock::wall_s());
+    let ids: Vec<String> = moves.iter().map(|it| it.id.clone()).collect();
+    let entries = if ids.is_empty() || !access.live() {
+        Vec::new()
+    } else {
+        // A user who cannot read the history still sees the constraints.
+        match access.ask(AdminRequest::About { ids }) {
+            Ok(AdminAnswer::History(entries)) => entries,
+            _ => Vec::new(),
+        }
+    };
+    let of = |what: Move| {
+        let entry = entries
+            .iter()
+            .rev()
+            .find(|entry| entry.objects.iter().any(|object| object.id == what.id));
+        Wish {
+            by: entry.map(author),
+            since_s: entry.map(|entry| entry.time_s),
+            what,
+        }
+    };
+    moves.into_iter().map(of).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restore_keeps_current_nodes_and_restores_their_attributes() {
+        let then = read(
+            "<configuration><nodes><node id='1' uname='a'><x/></node><node id='2' uname='b'/></nodes><tags/></configuration>",
+        );
+        let now = read(
+            "<configuration><nodes><node id='1' uname='a'/><node id='3' uname='c'/></nodes></configuration>",
+        );
+        let mixed = with_nodes_of(then, &now);
+        let nodes = mixed.child("nodes").expect("there");
+        let known: Vec<_> = nodes
+            .children()
+            .map(|node| (node.get("uname"), node.has_children()))
+            .collect();
+        assert_eq!(known, [(Some("a"), true), (Some("c"), false)]);
+        assert!(mixed.child("tags").is_some());
+    }
+
+    fn read(text: &str) -> Element {
+        parse(text, &Limits::CIB).expect("well-formed")
+    }
+}

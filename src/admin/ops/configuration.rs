@@ -1,0 +1,184 @@
+//! Editing the configuration as a document of objects: adding, replacing and deleting them.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    access::Access,
+    cib::{Cib, upgrade},
+    executor,
+    failure::Failure,
+    language::{Document, Mode, Object, SyntaxError, parse_all},
+    terms::{AgentName, CrmExit},
+    xml::Element,
+};
+
+use super::agents;
+
+/// A configuration being edited.
+#[derive(Debug)]
+pub struct Session {
+    /// The CIB at the start of the session.
+    pub base: Cib,
+    /// The configuration with the pending changes.
+    pub document: Document,
+}
+
+impl Session {
+    /// Starts a session from a CIB.
+    pub fn new(base: Cib) -> Self {
+        let configuration = base
+            .configuration()
+            .cloned()
+            .unwrap_or_else(|| Element::new("configuration"));
+        Session {
+            document: Document::new(configuration),
+            base,
+        }
+    }
+
+    /// Returns the complete CIB with the pending changes.
+    pub fn changed(&self) -> Element {
+        let mut root = self.base.root().clone();
+        *root.child_or_new("configuration") = self.document.configuration().clone();
+        root
+    }
+
+    /// Edits the complete CIB as a tree; only changes to the configuration section are kept.
+    pub fn edit(
+        &mut self,
+        work: impl FnOnce(&mut Element) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let mut root = self.changed();
+        work(&mut root)?;
+        let configuration = root.child("configuration").cloned();
+        self.document =
+            Document::new(configuration.unwrap_or_else(|| Element::new("configuration")));
+        Ok(())
+    }
+
+    /// Whether there are uncommitted changes.
+    pub fn is_changed(&self) -> bool {
+        self.base.configuration() != Some(self.document.configuration())
+    }
+}
+
+/// Parses statements and normalizes parameter names to the agent's spelling, since users also write
+/// `cidr-netmask`.
+pub(crate) fn statements(source: &str) -> Result<Vec<Object>, SyntaxError> {
+    let mut objects = parse_all(source)?;
+    let mut known = BTreeMap::new();
+    for object in &mut objects {
+        let (class, kind) = (object.element.get("class"), object.element.get("type"));
+        let (Some(class), Some(kind)) = (class, kind) else {
+            continue;
+        };
+        let agent = AgentName::new(class, object.element.get("provider"), kind);
+        let sets = object.element.children_mut();
+        let sets = sets.filter(|part| part.is("instance_attributes"));
+        for pair in sets.flat_map(Element::children_mut) {
+            let Some(dashed) = pair.get("name").filter(|name| name.contains('-')) else {
+                continue;
+            };
+            let name = dashed.replace('-', "_");
+            // Fencer parameters are recognized without agent metadata.
+            if name.starts_with("pcmk_") || is_known(&mut known, &agent, &name, dashed) {
+                pair.set("name", &name);
+            }
+        }
+    }
+    Ok(objects)
+}
+
+/// Whether an agent has a parameter `name` and no parameter `other`.
+fn is_known(
+    asked: &mut BTreeMap<String, Vec<String>>,
+    agent: &AgentName,
+    name: &str,
+    other: &str,
+) -> bool {
+    let agent = agent.to_string();
+    let known = asked.entry(agent.clone()).or_insert_with(|| {
+        let metadata = agents::metadata(&agent).ok();
+        let metadata = metadata.and_then(|(_, text)| executor::agent::metadata::parse(&text).ok());
+        let parameters = metadata.into_iter().flat_map(|it| it.parameters);
+        parameters.map(|parameter| parameter.name).collect()
+    });
+    known.iter().any(|it| it == name) && !known.iter().any(|it| it == other)
+}
+
+/// Parses statements and adds them to the document atomically.
+pub fn put(document: &mut Document, source: &str, mode: Mode) -> Result<(), Failure> {
+    let wrong = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
+    let objects = statements(source).map_err(wrong)?;
+    let mut changed = document.clone();
+    changed.put_all(objects, mode).map_err(|error| {
+        let exit = if error.message.starts_with("there is already") {
+            CrmExit::EXISTS
+        } else {
+            CrmExit::CONFIG
+        };
+        Failure::syntax(error, source, exit)
+    })?;
+    *document = changed;
+    Ok(())
+}
+
+/// Replaces the objects in `ids` (all objects if empty) with the edited text; objects missing from
+/// the text are deleted. Returns the dependent objects that were also removed.
+pub fn rewrite(
+    document: &mut Document,
+    ids: &[String],
+    source: &str,
+) -> Result<Vec<String>, Failure> {
+    let wrong = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
+    let objects = statements(source).map_err(wrong)?;
+    let mut changed = document.clone();
+    if ids.is_empty() {
+        changed.replace_all(objects).map_err(wrong)?;
+        *document = changed;
+        return Ok(Vec::new());
+    }
+    let kept: Vec<String> = objects.iter().map(|it| it.id().to_owned()).collect();
+    changed.put_all(objects, Mode::Define).map_err(wrong)?;
+    let out = ids.iter().filter(|id| !kept.contains(id));
+    let beside = delete_all(&mut changed, out.cloned().collect())?;
+    *document = changed;
+    Ok(beside)
+}
+
+/// Deletes objects in dependency order, e.g. a template after its users. Returns the dependent
+/// objects that were also removed.
+fn delete_all(document: &mut Document, mut ids: Vec<String>) -> Result<Vec<String>, Failure> {
+    let mut beside = Vec::new();
+    while !ids.is_empty() {
+        let (before, mut refused) = (ids.len(), None);
+        ids.retain(|id| {
+            // Already deleted together with another object.
+            if document.find(id).is_none() {
+                return false;
+            }
+            match document.delete(id) {
+                Ok(gone) => beside.extend(gone),
+                Err(message) => refused = Some(message),
+            }
+            refused.is_some() && document.find(id).is_some()
+        });
+        if let Some(message) = refused.filter(|_| ids.len() == before) {
+            return Err(Failure::new(CrmExit::CONFIG, message));
+        }
+    }
+    Ok(beside)
+}
+
+/// Applies an edit immediately, without safety checks. Returns whether anything changed.
+pub(crate) fn edit(
+    access: &mut dyn Access,
+    work: impl FnOnce(&mut Document) -> Result<(), Failure>,
+) -> Result<bool, Failure> {
+    let mut session = Session::new(access.cib()?);
+    work(&mut session.document)?;
+    let new = session.changed();
+    // `ms` creates what the current schema calls a promotable clone.
+    let new = upgrade::todays_words(&new).unwrap_or(new);
+    access.apply_patch(session.base.root(), &new)
+}

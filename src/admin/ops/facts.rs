@@ -1,0 +1,156 @@
+//! The current cluster state as the policy engine sees it, and lookup of resources and nodes by
+//! name.
+
+use crate::{
+    cib::Cib,
+    clock,
+    failure::Failure,
+    ops::resource::no_resource,
+    policy::{
+        NodeIdx, RscIdx,
+        facts::{self, Facts, Kind},
+    },
+    terms::{CrmExit, OcfExit, Role},
+};
+
+/// Returns the current cluster state as the policy engine sees it.
+pub fn facts_of(cib: &Cib) -> Facts {
+    facts::read(cib.root(), &clock::input_at(clock::wall_s()))
+}
+
+/// The first node on which a resource (or anything inside it) is active.
+pub fn running_on(facts: &Facts, id: &str) -> Option<String> {
+    let rsc = facts.rsc_named(id)?;
+    let mut open = vec![rsc];
+    while let Some(rsc) = open.pop() {
+        let it = &facts.rscs[rsc];
+        if let Some(node) = it.active.first() {
+            return Some(facts.nodes[*node].name.to_string());
+        }
+        open.extend(&it.children);
+    }
+    None
+}
+
+/// Finds a resource by id. Accepts a numbered instance; the id of a cloned resource gives its first
+/// instance.
+pub fn find(facts: &Facts, id: &str) -> Option<RscIdx> {
+    facts.rsc_by_id(id).or_else(|| {
+        let mut all = facts.top.iter().flat_map(|top| facts.descend(*top));
+        all.find(|rsc| facts.rscs[*rsc].xml_id == id)
+    })
+}
+
+/// Like `find`, but fails if the resource does not exist.
+pub fn found(facts: &Facts, cib: &Cib, id: &str) -> Result<RscIdx, Failure> {
+    find(facts, id).ok_or_else(|| {
+        let failure = no_resource(cib.root(), id);
+        Failure {
+            message: format!("Resource '{id}' not found"),
+            ..failure
+        }
+    })
+}
+
+/// Finds a node by name, ignoring case.
+pub fn known_node(facts: &Facts, name: &str) -> Result<crate::policy::NodeIdx, Failure> {
+    let mut order = facts.node_order.iter().copied();
+    order
+        .find(|node| facts.nodes[*node].name.as_str().eq_ignore_ascii_case(name))
+        .ok_or_else(|| {
+            Failure::new(CrmExit::NO_SUCH, format!("Node '{name}' not found"))
+                .cure("crm_node --list lists the nodes")
+        })
+}
+
+/// Rejects a clone instance id: instances are dynamic, so configuration applies to all of them.
+pub fn no_instance(facts: &Facts, rsc: RscIdx, id: &str) -> Result<(), Failure> {
+    let it = &facts.rscs[rsc];
+    let in_clone = facts.rscs[facts.top_of(rsc)].clone_facts().is_some();
+    if in_clone && it.xml_id != id && it.id == id {
+        return Err(Failure::new(
+            CrmExit(OcfExit::INVALID_PARAM.0),
+            format!("Cannot operate on clone resource instance '{id}'"),
+        )
+        .cure(format!("specify the clone, or {}", it.xml_id)));
+    }
+    Ok(())
+}
+
+/// Returns the nodes where a resource runs and whether it is promoted on each. The base name of a
+/// clone's instances matches all of them.
+///
+/// Quirk: the last instance is listed first.
+pub fn places(facts: &Facts, id: &str) -> Vec<(NodeIdx, bool)> {
+    let Some(rsc) = find(facts, id) else {
+        return Vec::new();
+    };
+    let it = &facts.rscs[rsc];
+    // A cloned group has the instance number in its own id; its configured id matches all
+    // instances.
+    let shared = it.id != id && it.xml_id == id && goes_by(facts, rsc, id);
+    let instances = if shared || it.clone_facts().is_some() {
+        let clone = if shared { facts.top_of(rsc) } else { rsc };
+        let depth_of = |instance: &RscIdx| member_named(facts, *instance, id);
+        let instances = facts.rscs[clone].children.iter();
+        match shared {
+            true => instances.filter_map(depth_of).collect(),
+            false => instances.copied().collect(),
+        }
+    } else {
+        vec![rsc]
+    };
+    let mut out: Vec<(NodeIdx, bool)> = Vec::new();
+    for instance in instances {
+        let promoted = facts.rscs[instance].role == Role::Promoted;
+        out.extend(
+            nodes_of(facts, instance)
+                .into_iter()
+                .map(|node| (node, promoted)),
+        );
+    }
+    out.reverse();
+    out
+}
+
+/// Returns the nodes where a resource or any of its children is active.
+pub fn nodes_of(facts: &Facts, rsc: RscIdx) -> Vec<NodeIdx> {
+    let mut out = Vec::new();
+    for leaf in leaves(facts, rsc) {
+        for node in &facts.rscs[leaf].active {
+            if !out.contains(node) {
+                out.push(*node);
+            }
+        }
+    }
+    out
+}
+
+/// Returns the primitives of a resource. A bundle's containers, addresses and connections come
+/// before the resources inside it.
+pub fn leaves(facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> {
+    let Kind::Bundle(bundle) = &facts.rscs[rsc].kind else {
+        return facts.leaves(rsc);
+    };
+    let outside = bundle.replicas.iter().flat_map(|replica| {
+        [Some(replica.container), replica.ip, replica.connection]
+            .into_iter()
+            .flatten()
+    });
+    let inside = bundle.replicas.iter().filter_map(|replica| replica.child);
+    outside.chain(inside).collect()
+}
+
+/// Finds the resource with this configured id in a clone instance: the instance itself or a member
+/// of its group.
+fn member_named(facts: &Facts, instance: RscIdx, id: &str) -> Option<RscIdx> {
+    let mut all = facts.descend(instance).into_iter();
+    all.find(|rsc| facts.rscs[*rsc].xml_id == id)
+}
+
+/// Whether the operation history records an instance under this name. Old histories include the
+/// instance number, in which case the name matches the first instance.
+fn goes_by(facts: &Facts, rsc: RscIdx, id: &str) -> bool {
+    let mut known = facts.history.iter().filter(|entry| entry.rsc == Some(rsc));
+    known.all(|entry| entry.recorded.id() == id)
+}

@@ -1,0 +1,140 @@
+//! Querying and clearing the fail counts of a resource on a node.
+
+use crate::{
+    access::{self, Access},
+    failure::Failure,
+    terms::{CrmExit, Score},
+    xml::Element,
+};
+
+use super::{attribute, node::no_node, object, resource};
+
+/// Selects fail counts.
+pub struct Failures {
+    /// The resource.
+    pub rsc: String,
+    /// The operation and its interval; `None` selects all operations.
+    pub operation: Option<(String, u64)>,
+    /// The node.
+    pub node: String,
+}
+
+impl Failures {
+    /// Returns the part of the attribute name that follows `fail-count-`.
+    fn shown_name(&self) -> String {
+        match &self.operation {
+            Some((name, ms)) => format!("{}#{name}_{ms}", self.rsc),
+            None => self.rsc.clone(),
+        }
+    }
+
+    fn counts(&self, name: &str, prefix: &str) -> bool {
+        let Some(rest) = name
+            .strip_prefix(prefix)
+            .and_then(|rest| rest.strip_prefix('-'))
+            .and_then(|rest| rest.strip_prefix(self.rsc.as_str()))
+        else {
+            return false;
+        };
+        match (&self.operation, rest) {
+            (_, "") => true,
+            (None, rest) => rest.starts_with('#'),
+            (Some((name, ms)), rest) => rest == format!("#{name}_{ms}"),
+        }
+    }
+
+    /// Returns the node's id and the names and values of its transient attributes.
+    fn found(&self, root: &Element) -> Result<(String, Vec<(String, String)>), Failure> {
+        let (_, id) = attribute::known(root, &self.node).map_err(|_| no_node(root, &self.node))?;
+        let sets: Vec<&Element> = root
+            .child("status")
+            .and_then(|status| status.child_by_id("node_state", &id))
+            .and_then(|state| state.child("transient_attributes"))
+            .map(|owner| owner.children_named("instance_attributes").collect())
+            .unwrap_or_default();
+        let pairs = sets
+            .into_iter()
+            .flat_map(Element::children)
+            .filter_map(|pair| Some((pair.get("name")?.to_owned(), pair.get("value")?.to_owned())));
+        Ok((id, pairs.collect()))
+    }
+
+    /// Returns the total fail count in the format of Pacemaker's tools.
+    pub fn told(&self, access: &mut dyn Access, quiet: bool) -> Result<String, Failure> {
+        let root = access.cib()?.into_root();
+        let (_, pairs) = self.found(&root)?;
+        let counts = pairs
+            .iter()
+            .filter(|(name, _)| self.counts(name, "fail-count"))
+            .map(|(_, value)| Score::parse(value).unwrap_or_default());
+        let sum = counts.fold(Score::default(), |sum, count| sum + count);
+        Ok(if quiet {
+            sum.to_string()
+        } else {
+            let name = self.shown_name();
+            format!("scope=status  name=fail-count-{name} value={sum}")
+        })
+    }
+
+    /// Clears the fail counts.
+    pub fn forget(&self, access: &mut dyn Access) -> Result<(), Failure> {
+        let root = access.cib()?.into_root();
+        if object::resource(&root, &self.rsc).is_none() {
+            return Err(Failure::new(
+                CrmExit::NO_SUCH,
+                format!("Resource '{}' not found", self.rsc),
+            ));
+        }
+        let (id, pairs) = self.found(&root)?;
+        let uname = self.node.clone();
+        // Clear the failure history together with the count, or the failure would be counted again.
+        if self.operation.is_none() {
+            resource::clean_up(access, Some(&self.rsc), Some(&uname), false)?;
+        } else {
+            access::edit(access, |root| {
+                self.forget_result(root, &id);
+                Ok(())
+            })?;
+        }
+        // Also clear a count that was set manually without any failure.
+        let root = access.cib()?.into_root();
+        let (_, left) = self.found(&root).unwrap_or((id.clone(), pairs));
+        for (name, _) in left {
+            if self.counts(&name, "fail-count") || self.counts(&name, "last-failure") {
+                attribute::transient(access, &uname, &id, &name, None)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the last failure from the history of node `id` if it belongs to the selected
+    /// operation.
+    fn forget_result(&self, root: &mut Element, id: &str) {
+        let Some((name, ms)) = &self.operation else {
+            return;
+        };
+        let states = root.child_mut("status").into_iter();
+        let state = states
+            .flat_map(Element::children_mut)
+            .find(|state| state.id() == Some(id));
+        let known = state
+            .and_then(|state| state.child_mut("lrm"))
+            .and_then(|lrm| lrm.child_mut("lrm_resources"));
+        let meant = |result: &Element| {
+            result
+                .id()
+                .is_some_and(|id| id.ends_with("_last_failure_0"))
+                && result.get("operation") == Some(name)
+                && result.get("interval") == Some(&ms.to_string())
+        };
+        let is_ours = |entry: &&mut Element| entry.id() == Some(&self.rsc);
+        let entries = known.into_iter().flat_map(Element::children_mut);
+        for entry in entries.filter(is_ours) {
+            let failed = entry.children().find(|result| meant(result));
+            if let Some(call) = failed.and_then(|result| result.get("call-id").map(str::to_owned)) {
+                // The most recent operation may be the same call, recorded a second time.
+                entry.retain_children(|result| result.get("call-id") != Some(&call));
+            }
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! Loads crm shell statements or XML, updating or replacing the configuration.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    cib::{config::members, upgrade},
+    clock,
+    failure::Failure,
+    language::{Document, Mode, Object, Place, SECTIONS, SyntaxError, secret},
+    terms::CrmExit,
+    xml::{Element, Limits, parse},
+};
+
+use super::{
+    agent_state,
+    configuration::{Session, put, statements},
+    safeguards,
+};
+
+/// The input format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Language {
+    /// crm shell syntax.
+    Crm,
+    /// XML.
+    Xml,
+}
+
+impl Language {
+    /// Detects the format of a text.
+    pub fn of(source: &str) -> Self {
+        match source.trim_start().starts_with('<') {
+            true => Self::Xml,
+            false => Self::Crm,
+        }
+    }
+}
+
+/// What happens to objects that are not in the input.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum How {
+    /// They are kept.
+    Update,
+    /// They are deleted, except for nodes and the state written by agents and fence handlers.
+    Replace,
+}
+
+/// An input text.
+#[derive(Debug, Clone, Copy)]
+pub struct Text<'a> {
+    /// The name used in error messages, such as the file name.
+    pub name: &'a str,
+    /// The text.
+    pub source: &'a str,
+    /// The input format.
+    pub language: Language,
+}
+
+/// Loads a text into the session. On a running cluster (`live`), nodes that are not members are
+/// skipped. Returns notes for the user.
+pub fn load(
+    session: &mut Session,
+    text: &Text<'_>,
+    how: How,
+    live: bool,
+) -> Result<Vec<String>, Failure> {
+    let Text { name, source, .. } = *text;
+    let old = session.document.configuration().clone();
+    let mut strangers = Vec::new();
+    match (text.language, how) {
+        (Language::Xml, How::Update) => {
+            let mut objects = xml_objects(source, name)?;
+            let mut changed = session.document.clone();
+            if live {
+                let known = changed.nodes();
+                strangers = names_of(objects.extract_if(.., |object| is_stranger(object, &known)));
+            }
+            changed.put_all(objects, Mode::Update).map_err(|error| {
+                Failure::new(CrmExit::CONFIG, format!("{name}: {error}"))
+                    .cure(error.help.unwrap_or_default())
+            })?;
+            session.document = changed;
+        }
+        (Language::Xml, How::Replace) => strangers = replace_by_xml(session, source, name, live)?,
+        (Language::Crm, How::Update) => put(&mut session.document, source, Mode::Update)?,
+        (Language::Crm, How::Replace) => {
+            let wrong = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
+            let objects = statements(source).map_err(wrong)?;
+            let mut changed = session.document.clone();
+            changed.replace_all(objects).map_err(wrong)?;
+            keep_nodes(&mut changed, &session.document);
+            session.document = changed;
+        }
+    }
+    let mut notes = Vec::new();
+    if !strangers.is_empty() {
+        let strangers = strangers.join(", ");
+        notes.push(format!(
+            "{name} refers to nodes that are not in this cluster; their entries were left out: \
+             {strangers}"
+        ));
+    }
+    if how == How::Replace {
+        notes.extend(keep_agent_state(session, &old));
+        let removed = safeguards::removed(&old, session.document.configuration(), clock::wall_s());
+        notes.extend(removed.iter().map(|text| format!("{name} {text}")));
+    }
+    Ok(notes)
+}
+
+/// Carries agent state over from `old`. Returns a note if the input had different values.
+fn keep_agent_state(session: &mut Session, old: &Element) -> Option<String> {
+    let mut new = session.document.configuration().clone();
+    agent_state::carry_over(&mut new, old, &BTreeSet::new());
+    let kept = Vec::from_iter(agent_state::changed(session.document.configuration(), &new));
+    if kept.is_empty() {
+        return None;
+    }
+    session.document = Document::new(new);
+    let kept = kept.join(", ");
+    Some(format!(
+        "kept as an agent or fence handler wrote it: {kept}"
+    ))
+}
+
+/// Replaces the configuration with XML. Returns the names of nodes that are not in the cluster.
+fn replace_by_xml(
+    session: &mut Session,
+    source: &str,
+    name: &str,
+    live: bool,
+) -> Result<Vec<String>, Failure> {
+    let root = parsed(source, name)?;
+    let configuration = match root.tag() {
+        "configuration" => Some(&root),
+        _ => root.child("configuration"),
+    };
+    let mut configuration = configuration.cloned().ok_or_else(|| {
+        Failure::new(CrmExit::DATA, format!("{name} has no <configuration>"))
+            .cure("load a <cib> or a <configuration>")
+    })?;
+    let old = session.document.configuration();
+    secret::unmask(&mut configuration, Some(old)).map_err(|unknown| {
+        let why = format!("{name}: {}", secret::unknown(&unknown));
+        Failure::new(CrmExit::CONFIG, why).cure(secret::CURE)
+    })?;
+    let mut changed = Document::new(configuration);
+    let mut strangers = Vec::new();
+    if live {
+        strangers = keep_machines(&mut changed, &session.document);
+    } else if changed.nodes().is_empty() {
+        keep_nodes(&mut changed, &session.document);
+    }
+    session.document = changed;
+    Ok(strangers)
+}
+
+/// Keeps the nodes that the input does not mention: nodes belong to the cluster, not to the file.
+fn keep_nodes(changed: &mut Document, old: &Document) {
+    let named = changed.nodes();
+    let mut configuration = changed.configuration().clone();
+    let nodes = configuration.child_or_new("nodes");
+    for node in nodes_of(old) {
+        let name = node.get("uname").unwrap_or_default();
+        if !named.iter().any(|known| known.eq_ignore_ascii_case(name)) {
+            nodes.push(node.clone());
+        }
+    }
+    *changed = Document::new(configuration);
+}
+
+/// Keeps the cluster's own members when the document was written for other nodes. Returns the names
+/// of the nodes that are not in the cluster.
+fn keep_machines(changed: &mut Document, old: &Document) -> Vec<String> {
+    let mut configuration = changed.configuration().clone();
+    let new = configuration.child("nodes").cloned();
+    let is_remote = |node: &Element| node.get("type") == Some("remote");
+    let fits = nodes_of(old).filter(|node| !is_remote(node)).all(|node| {
+        let id = node.id().unwrap_or_default();
+        let name = node.get("uname").unwrap_or(id);
+        members::left_out(new.as_ref(), id, name).is_none()
+    });
+    let Some(now) = old.configuration().child("nodes").filter(|_| !fits) else {
+        return Vec::new();
+    };
+    let before = changed.nodes();
+    *configuration.child_or_new("nodes") = members::kept(now, new.as_ref());
+    *changed = Document::new(configuration);
+    let after = changed.nodes();
+    let gone = |name: &String| !after.iter().any(|kept| kept.eq_ignore_ascii_case(name));
+    before.into_iter().filter(gone).collect()
+}
+
+fn nodes_of(document: &Document) -> impl Iterator<Item = &Element> {
+    let nodes = document.configuration().child("nodes").into_iter();
+    nodes.flat_map(Element::children)
+}
+
+/// Whether the object is a node that is not a cluster member. Remote nodes are part of the
+/// configuration.
+fn is_stranger(object: &Object, known: &[String]) -> bool {
+    let name = object.id();
+    object.place == Place::Node
+        && object.element.get("type") != Some("remote")
+        && !known.iter().any(|known| known.eq_ignore_ascii_case(name))
+}
+
+fn names_of(objects: impl Iterator<Item = Object>) -> Vec<String> {
+    objects.map(|object| object.id().to_owned()).collect()
+}
+
+/// Parses the document. A complete CIB with an older schema is upgraded to the latest one.
+fn parsed(source: &str, file: &str) -> Result<Element, Failure> {
+    let root = parse(source, &Limits::CIB).map_err(|error| {
+        Failure::new(CrmExit::DATA, format!("{file}: {error}"))
+            .cure("nothing was changed; correct the file and load it again")
+    })?;
+    Ok(match root.is("cib") {
+        true => upgrade::understood(&root),
+        false => root,
+    })
+}
+
+/// The objects of an XML document: a CIB, a configuration, a section, or one object.
+fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
+    let root = parsed(source, file)?;
+    let configuration = match root.tag() {
+        "cib" => root
+            .child("configuration")
+            .cloned()
+            .unwrap_or_else(|| Element::new("configuration")),
+        "configuration" => root,
+        "crm_config" | "nodes" | "resources" | "constraints" | "tags" | "rsc_defaults"
+        | "op_defaults" | "acls" | "alerts" | "fencing-topology" => {
+            Element::new("configuration").with_child(root)
+        }
+        tag => match Place::of_tag(tag) {
+            Some(place) => Element::new("configuration")
+                .with_child(Element::new(place.section()).with_child(root)),
+            None => {
+                return Err(Failure::new(
+                    CrmExit::DATA,
+                    format!("{file}: <{tag}> is not a configuration object"),
+                )
+                .cure("load a <cib>, a <configuration>, one of its sections, or an object"));
+            }
+        },
+    };
+    let mut found = Vec::new();
+    for section in configuration.children() {
+        let known = SECTIONS.iter().any(|known| section.is(known));
+        if !known {
+            return Err(Failure::new(
+                CrmExit::CONFIG,
+                format!(
+                    "{file}: line {}: <{}> is not a configuration section",
+                    section.line(),
+                    section.tag()
+                ),
+            ));
+        }
+        if section.is("fencing-topology") {
+            found.push(Object::of(Place::Topology, section.clone()));
+            continue;
+        }
+        for element in section.children() {
+            let place = match section.tag() {
+                "rsc_defaults" => Some(Place::RscDefaults),
+                "op_defaults" => Some(Place::OpDefaults),
+                _ => Place::of_tag(element.tag()).filter(|place| section.is(place.section())),
+            };
+            let Some(place) = place else {
+                return Err(Failure::new(
+                    CrmExit::CONFIG,
+                    format!(
+                        "{file}: line {}: <{}> is not allowed in <{}>",
+                        element.line(),
+                        element.tag(),
+                        section.tag()
+                    ),
+                )
+                .cure("remove it, or move it to the correct section"));
+            };
+            let mut element = element.clone();
+            // Schemas before 2.0 used this type for members.
+            if place == Place::Node && element.get("type") == Some("normal") {
+                element.unset("type");
+            }
+            found.push(Object::of(place, element));
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,97 @@
+//! Cluster membership as seen from this node: reachability, votes and links.
+
+use std::net::SocketAddr;
+
+use crate::{
+    access::{Access, unexpected},
+    failure::Failure,
+    raft::Member,
+    rpc::{AdminAnswer, AdminRequest, ClusterStatus, PathState, PathStatus},
+    terms::{CrmExit, NodeId},
+};
+
+/// The membership as seen from this node.
+pub struct Ring {
+    /// The status reported by the daemon.
+    pub status: ClusterStatus,
+}
+
+impl Ring {
+    /// Fetches the membership from the local daemon.
+    pub fn read(access: &mut dyn Access) -> Result<Self, Failure> {
+        match access.ask(AdminRequest::Status) {
+            Ok(AdminAnswer::Status(status)) => Ok(Ring { status: *status }),
+            Ok(other) => Err(unexpected(&other)),
+            // Clients expect a single exit code for all errors.
+            Err(failure) => Err(Failure {
+                exit: CrmExit::ERROR,
+                ..failure
+            }),
+        }
+    }
+
+    /// Returns all cluster members.
+    pub fn members(&self) -> &[Member] {
+        &self.status.members
+    }
+
+    /// Whether `member` is the local node.
+    pub fn is_me(&self, member: &Member) -> bool {
+        member.id == self.status.me
+    }
+
+    /// Returns the local node.
+    pub fn me(&self) -> Option<&Member> {
+        self.members().iter().find(|member| self.is_me(member))
+    }
+
+    /// Returns the address in use to reach a member; `None` if it is unreachable.
+    pub(crate) fn path(&self, id: NodeId) -> Option<SocketAddr> {
+        let (_, path) = self.status.paths.iter().find(|(node, _)| *node == id)?;
+        *path
+    }
+
+    /// Returns the link to one of a member's addresses.
+    pub fn link(&self, member: &Member, number: usize) -> Option<&PathStatus> {
+        let address = member.addresses.get(number)?;
+        let mut links = self.status.links.iter();
+        links.find(|link| link.node == member.id && link.remote == *address)
+    }
+
+    /// Whether a member is reachable on link `number`. If it has no such address, its other links
+    /// decide.
+    pub fn is_linked(&self, member: &Member, number: usize) -> bool {
+        let link = self.link(member, number);
+        link.map_or(self.is_here(member), |link| link.state == PathState::Up)
+    }
+
+    /// Whether a member is in the same partition as this node.
+    pub fn is_here(&self, member: &Member) -> bool {
+        self.is_me(member) || self.path(member.id).is_some()
+    }
+
+    /// Whether a local link is healthy: at least one peer is reachable, and all reachable peers are
+    /// reachable over it.
+    pub fn is_sound(&self, number: usize) -> bool {
+        let others = || self.members().iter().filter(|member| !self.is_me(member));
+        let mut here = others().filter(|member| self.is_here(member)).peekable();
+        match here.peek() {
+            Some(_) => here.all(|member| self.is_linked(member, number)),
+            None => others().next().is_none(),
+        }
+    }
+
+    /// Returns the total votes and the votes in this partition.
+    pub fn votes(&self) -> (usize, usize) {
+        let voters = self.members().iter().filter(|member| member.role.votes());
+        let here = voters.clone().filter(|member| self.is_here(member));
+        (voters.count(), here.count())
+    }
+
+    /// Returns the ring id, made of the leader and the term. It changes whenever the membership
+    /// view does.
+    pub(crate) fn id(&self) -> String {
+        let leader = self.status.leader.unwrap_or(self.status.me);
+        format!("{leader}.{:x}", self.status.term.0)
+    }
+}

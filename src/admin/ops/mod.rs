@@ -1,0 +1,34 @@
+//! Cluster operations and queries, shared by the crm shell commands and the Pacemaker-compatible
+//! tools.
+//! Inputs: a cluster (`access`) and typed arguments; never raw command-line arguments.
+//! Outputs: CIB changes, daemon requests and typed results.
+//! Side effects: whatever is behind `access`; local agents and their files. Prints nothing;
+//! progress is shown through `waiting`.
+
+pub mod agent_state;
+pub mod agents;
+pub mod attribute;
+pub mod attribute_manager;
+pub mod cluster;
+pub mod config_history;
+pub mod configuration;
+pub mod conflicts;
+pub mod corosync;
+pub mod facts;
+pub mod fail_count;
+mod fence_device;
+pub mod glue_plugins;
+pub mod load;
+pub mod membership;
+pub mod moves;
+pub mod node;
+pub mod object;
+pub mod plan;
+pub mod resource;
+pub mod restart;
+pub mod run_agent;
+pub mod safeguards;
+pub mod shadow;
+pub mod ticket;
+pub mod transition_archive;
+pub mod wait;

@@ -1,0 +1,314 @@
+//! Resource operations: meta attributes, cleanup, failure injection and deletion.
+
+use crate::{
+    access::{Access, edit},
+    cib::{
+        Cib, Command,
+        status::{
+            cleanup, history,
+            node_state::{NodeState, Place},
+            record::{self, Counting, Execution},
+        },
+    },
+    clock,
+    failure::Failure,
+    language::meant,
+    node::reports::flatten,
+    ops::{
+        facts::{facts_of, found, known_node},
+        node::no_node,
+    },
+    rpc::{AdminAnswer, AdminRequest},
+    terms::{
+        AgentName, CrmExit, ExecStatus, FEATURE_SET, OcfExit, OpKey, Role, TransitionKey, text,
+    },
+    xml::Element,
+};
+
+use super::object::{self, Set};
+
+/// Returns the error for an unknown resource, suggesting a similar name.
+pub fn no_resource(root: &Element, id: &str) -> Failure {
+    let resources = root.descend(&["configuration", "resources"]);
+    let names: Vec<&str> = resources
+        .into_iter()
+        .flat_map(Element::descendants)
+        .filter(|element| object::is_resource(element.tag()))
+        .filter_map(Element::id)
+        .collect();
+    let failure = Failure::new(CrmExit::NO_SUCH, format!("there is no resource {id:?}"));
+    match meant(id, names.iter().copied()) {
+        Some(meant) => failure.cure(format!("did you mean {meant:?}?")),
+        None => failure.cure("crm resource status lists all resources"),
+    }
+}
+
+/// Returns the resource whose meta attributes apply: the clone for a cloned resource, otherwise the
+/// resource itself.
+pub(crate) fn ruling(root: &Element, id: &str) -> Result<String, Failure> {
+    let (element, parent) = object::resource(root, id).ok_or_else(|| no_resource(root, id))?;
+    Ok(match parent {
+        Some(parent) if matches!(parent.tag(), "clone" | "master") => parent.id(),
+        _ => element.id(),
+    }
+    .unwrap_or(id)
+    .to_owned())
+}
+
+/// Sets or removes a meta attribute, on the clone for a cloned resource. Members' own values are
+/// removed unless they are more restrictive: a stopped or unmanaged member stays so.
+pub(crate) fn put_meta(
+    root: &mut Element,
+    id: &str,
+    name: &str,
+    value: Option<&str>,
+) -> Result<(), Failure> {
+    let id = ruling(root, id)?;
+    let used = object::used(root);
+    object::with_resource(root, &id, &mut |element| {
+        object::put(element, Set::Meta, name, value, &id, &used);
+        if let Some(value) = value {
+            give_way(element, name, value);
+        }
+    });
+    Ok(())
+}
+
+fn give_way(element: &mut Element, name: &str, asked: &str) {
+    // A clone and its child are treated as one resource, whichever is named.
+    let one = !element.is("group");
+    for member in element
+        .children_mut()
+        .filter(|child| object::is_resource(child.tag()))
+    {
+        let own = object::get(member, Set::Meta, name);
+        if own.is_some_and(|own| one || stands_against(name, own, asked)) {
+            object::put(member, Set::Meta, name, None, "", &Default::default());
+        }
+        give_way(member, name, asked);
+    }
+}
+
+/// Whether a member's own value is more restrictive than the value requested for its parent.
+pub(crate) fn holds_back(name: &str, own: &str, asked: &str) -> bool {
+    match name {
+        "target-role" => goes(own) < goes(asked),
+        _ => !may_act(name, own) && may_act(name, asked),
+    }
+}
+
+/// Whether a member's own value is more permissive, so that the group as a whole would not follow
+/// the request.
+fn stands_against(name: &str, own: &str, asked: &str) -> bool {
+    match name {
+        "target-role" | "is-managed" | "maintenance" => holds_back(name, asked, own),
+        _ => true,
+    }
+}
+
+/// Ranks a target role: stopped, unpromoted or unrestricted.
+fn goes(role: &str) -> u8 {
+    match Role::parse(role) {
+        Some(Role::Stopped) => 0,
+        Some(Role::Unpromoted) => 1,
+        _ => 2,
+    }
+}
+
+/// Whether this attribute value lets the cluster manage the resource.
+pub(crate) fn may_act(name: &str, value: &str) -> bool {
+    match (name, text::boolean(value)) {
+        ("maintenance", Some(on)) => !on,
+        ("is-managed", Some(on)) => on,
+        _ => true,
+    }
+}
+
+/// Sets or removes one attribute of a resource.
+pub fn put_pair(
+    root: &mut Element,
+    set: Set,
+    id: &str,
+    name: &str,
+    value: Option<&str>,
+) -> Result<(), Failure> {
+    object::resource(root, id).ok_or_else(|| no_resource(root, id))?;
+    let used = object::used(root);
+    object::with_resource(root, id, &mut |element| {
+        object::put(element, set, name, value, id, &used)
+    });
+    Ok(())
+}
+
+/// Builds the CIB writes for an offline cleanup. // rules/cluster §18.2
+fn forgetting(cib: &Cib, id: Option<&str>, node: Option<&str>, refresh: bool) -> Vec<Command> {
+    let mut states = NodeState::all(cib);
+    states.retain(|state| node.is_none_or(|node| state.name == node));
+    let places = states
+        .iter()
+        .map(|state| Place::new(&state.id, state.name.as_str()));
+    let cleaned = places.flat_map(|place| {
+        let known = cleanup::to_forget(cib, &place.id, id, refresh).into_iter();
+        known.map(move |rsc| record::cleaned(&place, &rsc))
+    });
+    flatten(cleaned.collect())
+}
+
+/// Injects a failure: increments the fail count so that the cluster recovers the resource.
+pub fn fail(access: &mut dyn Access, id: &str, node: &str) -> Result<(), Failure> {
+    let cib = access.cib()?;
+    let facts = facts_of(&cib);
+    found(&facts, &cib, id)?;
+    let node = &facts.nodes[known_node(&facts, node)?];
+    let leaves = facts.leaves(found(&facts, &cib, id)?);
+    let [leaf] = leaves.as_slice() else {
+        return Err(
+            Failure::usage(format!("{id} has no agent of its own")).cure("name one of its members")
+        );
+    };
+    let it = &facts.rscs[*leaf];
+    let provider = it.agent.provider.as_deref();
+    let execution = Execution {
+        agent: AgentName::new(&it.agent.class, provider, &it.agent.kind),
+        op: OpKey::new(it.xml_id.clone(), "asyncmon", 0),
+        key: TransitionKey {
+            action: 0,
+            transition: -1,
+            target_rc: 0,
+            uuid: uuid::Uuid::new_v4().to_string(),
+        },
+        call_id: next_call(&cib, &node.id),
+        status: ExecStatus::Done,
+        rc: OcfExit::ERROR,
+        exit_reason: "declared as failed by crm_resource --fail".to_owned(),
+        last_rc_change_s: Some(clock::wall_s()),
+        exec_ms: Some(0),
+        queue_ms: Some(0),
+        digests: record::Digests::default(),
+        feature_set: FEATURE_SET.to_owned(),
+        node: node.name.clone(),
+        notify: None,
+        migrate: None,
+        container: None,
+        shutdown_lock: None,
+        ignore_failure: false,
+    };
+    let place = Place::new(&node.id, node.name.clone());
+    let command = record::result(&place, &execution, Counting::of(&cib));
+    access.write(command).map(drop)
+}
+
+/// Returns a call id greater than all in the node's history.
+fn next_call(cib: &Cib, node: &str) -> i64 {
+    let entries = history::of_node(cib, node);
+    entries.iter().map(|entry| entry.call_id).max().unwrap_or(0) + 1
+}
+
+/// Deletes a resource from the configuration.
+pub fn delete(access: &mut dyn Access, id: &str) -> Result<(), Failure> {
+    edit(access, |root| {
+        let resources = root.child_or_new("configuration").child_or_new("resources");
+        take_out(resources, id);
+        Ok(())
+    })
+    .map(drop)
+}
+
+fn take_out(parent: &mut Element, id: &str) {
+    parent.retain_children(|child| !(object::is_resource(child.tag()) && child.id() == Some(id)));
+    for child in parent
+        .children_mut()
+        .filter(|child| object::is_resource(child.tag()))
+    {
+        take_out(child, id);
+    }
+}
+
+/// The result of a cleanup.
+#[derive(Debug, Default)]
+pub struct Forgotten {
+    /// The daemon's message.
+    pub text: Option<String>,
+    /// Whether the cleanup may trigger actions to wait for.
+    pub changed: bool,
+}
+
+/// Clears failures so that the cluster probes again; with `refresh`, also clears successful
+/// results.
+pub fn clean_up(
+    access: &mut dyn Access,
+    id: Option<&str>,
+    node: Option<&str>,
+    refresh: bool,
+) -> Result<Forgotten, Failure> {
+    let cib = access.cib()?;
+    let root = cib.root();
+    if let Some(id) = id
+        && object::resource(root, id).is_none()
+        && root
+            .child("status")
+            .is_none_or(|status| status.find_id(id).is_none())
+    {
+        return Err(no_resource(root, id));
+    }
+    if let Some(node) = node
+        && super::attribute::known(root, node).is_err()
+    {
+        return Err(no_node(root, node));
+    }
+    if !access.live() {
+        let commands = forgetting(&cib, id, node, refresh);
+        let changed = !commands.is_empty();
+        if changed {
+            access.write(Command::transaction(commands))?;
+        }
+        return Ok(Forgotten {
+            text: None,
+            changed,
+        });
+    }
+    let answer = access.ask(AdminRequest::Cleanup {
+        rsc: id.map(str::to_owned),
+        node: node.map(str::to_owned),
+        refresh,
+    })?;
+    let text = match answer {
+        AdminAnswer::Text(text) => Some(text.to_string()),
+        _ => None,
+    };
+    Ok(Forgotten {
+        text,
+        changed: true,
+    })
+}
+
+/// Sets a meta attribute on several resources atomically, on the clone for a cloned resource.
+/// Returns whether anything changed.
+pub(crate) fn set_meta(
+    access: &mut dyn Access,
+    ids: &[String],
+    name: &str,
+    value: &str,
+) -> Result<bool, Failure> {
+    edit(access, |root| {
+        let mut ids = ids.iter();
+        ids.try_for_each(|id| put_meta(root, id, name, Some(value)))
+    })
+}
+
+/// Sets the target role of a promotable resource.
+pub fn set_role(access: &mut dyn Access, id: &str, role: &str) -> Result<bool, Failure> {
+    let cib = access.cib()?;
+    let facts = facts_of(&cib);
+    let rsc = facts
+        .rsc_named(id)
+        .ok_or_else(|| no_resource(cib.root(), id))?;
+    if !facts.rscs[facts.top_of(rsc)].flags.promotable {
+        let text = format!("{id} is not promotable");
+        return Err(Failure::new(CrmExit::CONFIG, text).cure(format!(
+            "if its agent supports promotion, run: crm configure clone NAME {id} meta \
+             promotable=true"
+        )));
+    }
+    set_meta(access, &[id.to_owned()], "target-role", role)
+}

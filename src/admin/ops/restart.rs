@@ -1,0 +1,204 @@
+//! Restarts resources: stop, wait, start. A failed restart never leaves a resource configured as
+//! stopped.
+
+use std::time::Duration;
+
+use crate::{
+    access::{Access, edit},
+    clock,
+    failure::Failure,
+    policy::facts::Facts,
+    terms::CrmExit,
+    waiting::{Borrowed, Waiting},
+    xml::Element,
+};
+
+use super::{
+    facts::{facts_of, found, known_node, running_on},
+    moves,
+    object::{self, Set},
+    plan,
+    resource::{no_resource, put_meta, ruling},
+};
+
+/// Restarts resources together. Fails with the reason if they are not running afterwards.
+pub fn restart(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
+    require_live(access)?;
+    let before = Before::of(access.cib()?.root(), ids)?;
+    let borrowed = Borrowed::begin();
+    let stopped = before.stop(access).and_then(|()| stopped(access, ids));
+    // Restore the target roles even if the stop failed.
+    let edited = before.back(access);
+    drop(borrowed);
+    stopped.and(edited).and_then(|()| started(access, ids))
+}
+
+fn require_live(access: &dyn Access) -> Result<(), Failure> {
+    let message = "cannot restart a resource in a CIB file";
+    match access.live() {
+        true => Ok(()),
+        false => Err(Failure::new(CrmExit::DISCONNECTED, message)),
+    }
+}
+
+/// Restarts a resource on one node. For a clone, a bundle or one of their members, the instance on
+/// that node is stopped by a temporary ban, and the other instances keep running.
+pub fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Result<(), Failure> {
+    let cib = access.cib()?;
+    let facts = facts_of(&cib);
+    let rsc = found(&facts, &cib, id)?;
+    let node = facts.nodes[known_node(&facts, node)?].name.as_str();
+    let top = facts.rscs[facts.top_of(rsc)].xml_id.to_string();
+    let is_cloned = object::resource(cib.root(), &top)
+        .is_some_and(|(it, _)| matches!(it.tag(), "clone" | "master" | "bundle"));
+    if !active_nodes(&facts, if is_cloned { &top } else { id }).contains(&node) {
+        let message = format!("{id} is not running on {node} and so cannot be restarted");
+        return Err(Failure::new(CrmExit::NO_SUCH, message));
+    }
+    if !is_cloned {
+        return restart(access, &[id.to_owned()]);
+    }
+    require_live(access)?;
+    let active = active_nodes(&facts, &top).len();
+    // The ban expires in case this process is killed.
+    let expiry = moves::end_after(PATIENCE_MS / 1_000);
+    let mut ban = moves::wanted_place(&top, node, false, Some(&expiry));
+    mark_as_temporary(&mut ban);
+    let set_ban = |access: &mut dyn Access, is_on: bool| {
+        edit(access, |root| {
+            let constraints = root
+                .child_or_new("configuration")
+                .child_or_new("constraints");
+            constraints.retain_children(|it| it.id() != ban.id());
+            if is_on {
+                constraints.push(ban.clone());
+            }
+            Ok(())
+        })
+    };
+    let ids = [top];
+    let has_left = |facts: &Facts, id: &str| !active_nodes(facts, id).contains(&node);
+    let borrowed = Borrowed::begin();
+    let stopped = set_ban(access, true).and_then(|_| until(access, &ids, "stop", has_left));
+    let lifted = set_ban(access, false);
+    drop(borrowed);
+    // With more nodes than instances, it may have started elsewhere.
+    let is_complete = |facts: &Facts, id: &str| active_nodes(facts, id).len() >= active;
+    stopped
+        .and(lifted)
+        .and_then(|_| until(access, &ids, "start", is_complete))
+}
+
+/// Changes the ids of a ban, so that it does not replace an operator's ban for the same node.
+fn mark_as_temporary(element: &mut Element) {
+    let id = format!("{}-restart", element.id().unwrap_or_default());
+    element.set("id", &id);
+    element.children_mut().for_each(mark_as_temporary);
+}
+
+/// The node of every active primitive in a resource.
+fn active_nodes<'f>(facts: &'f Facts, id: &str) -> Vec<&'f str> {
+    let leaves = facts.rsc_named(id).map(|rsc| facts.leaves(rsc));
+    let leaves = leaves.into_iter().flatten();
+    let nodes = leaves.flat_map(|leaf| &facts.rscs[leaf].active);
+    nodes.map(|node| facts.nodes[*node].name.as_str()).collect()
+}
+
+/// The target roles of resources before a temporary stop.
+pub(crate) struct Before(Vec<(String, Option<String>)>);
+
+impl Before {
+    /// Records the target roles of `ids`.
+    pub(crate) fn of(root: &Element, ids: &[String]) -> Result<Self, Failure> {
+        let all = ids.iter().map(|id| {
+            let id = ruling(root, id)?;
+            let (element, _) = object::resource(root, &id).ok_or_else(|| no_resource(root, &id))?;
+            let role = object::get(element, Set::Meta, "target-role").map(str::to_owned);
+            Ok((id, role))
+        });
+        all.collect::<Result<_, _>>().map(Self)
+    }
+
+    /// Sets the target roles to `Stopped`.
+    pub(crate) fn stop(&self, access: &mut dyn Access) -> Result<(), Failure> {
+        let all = |root: &mut _| {
+            let mut ids = self.0.iter();
+            ids.try_for_each(|(id, _)| put_meta(root, id, "target-role", Some("Stopped")))
+        };
+        edit(access, all).map(drop)
+    }
+
+    /// Restores the target roles so that the resources run again.
+    pub(crate) fn back(&self, access: &mut dyn Access) -> Result<(), Failure> {
+        let all = |root: &mut _| {
+            let mut ids = self.0.iter();
+            ids.try_for_each(|(id, role)| {
+                let role = role.as_deref().filter(|role| *role != "Stopped");
+                put_meta(root, id, "target-role", role)
+            })
+        };
+        edit(access, all).map(drop)
+    }
+}
+
+/// Maximum time to wait for a stop or a start.
+const PATIENCE_MS: u64 = 600_000;
+
+fn stopped(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
+    until(access, ids, "stop", |facts, id| {
+        running_on(facts, id).is_none()
+    })
+}
+
+fn started(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
+    until(access, ids, "start", |facts, id| {
+        running_on(facts, id).is_some()
+    })
+}
+
+/// Waits until `wanted` holds for all resources. Fails early if the cluster becomes idle first.
+fn until(
+    access: &mut dyn Access,
+    ids: &[String],
+    what: &str,
+    wanted: impl Fn(&Facts, &str) -> bool,
+) -> Result<(), Failure> {
+    let end = clock::Mono::now().plus(PATIENCE_MS);
+    let mut waiting = Waiting::begin();
+    let mut quiet = 0;
+    loop {
+        let cib = access.cib()?;
+        let facts = facts_of(&cib);
+        // A pending action has not completed yet.
+        let busy = |id: &&String| !wanted(&facts, id) || is_under_way(&facts, id);
+        let Some(busy) = ids.iter().find(busy) else {
+            return Ok(());
+        };
+        quiet = if plan::is_settled(&cib) { quiet + 1 } else { 0 };
+        let why = if quiet >= QUIET {
+            "the cluster is idle"
+        } else if clock::Mono::now() >= end {
+            "timed out after 10 minutes"
+        } else {
+            waiting.show(&format!("{what} of {busy}"));
+            waiting.pause(Duration::from_millis(100))?;
+            continue;
+        };
+        let text = format!("failed to {what} {busy:?}: {why}");
+        let exit = if quiet >= QUIET {
+            CrmExit::ERROR
+        } else {
+            CrmExit::TIMEOUT
+        };
+        return Err(Failure::new(exit, text).cure(format!("crm explain {busy}")));
+    }
+}
+
+/// Number of consecutive idle polls before giving up; the DC may not have seen the write yet.
+const QUIET: u32 = 10;
+
+fn is_under_way(facts: &Facts, id: &str) -> bool {
+    let leaves = facts.rsc_named(id).map(|rsc| facts.leaves(rsc));
+    let mut leaves = leaves.into_iter().flatten();
+    leaves.any(|leaf| facts.rscs[leaf].pending.is_some())
+}

@@ -1,0 +1,196 @@
+//! Transitions archived by current and former DCs. Each node stores its own, and the daemon fetches
+//! the rest from its peers. Without a daemon, only local ones are available.
+
+use std::fmt;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use crate::{
+    access::{Access, question},
+    failure::Failure,
+    rpc::{InputsAsk, InputsRequest, InputsTold, KeptInput},
+    scheduler_inputs::{self, Name, Saved},
+    terms::CrmExit,
+};
+
+/// Maximum compressed size of a scheduler input, in bytes.
+const MOST: u64 = 256 << 20;
+
+/// An archived transition.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Kept {
+    /// When it was archived.
+    pub kept_ms: i64,
+    /// Its name.
+    pub name: Name,
+    /// The node that was DC; `None` for the local node if its name is unknown.
+    pub node: Option<String>,
+    /// Whether it is stored on the local node.
+    pub own: bool,
+}
+
+/// Formats the name used in commands. Transitions of other nodes are prefixed with the node name.
+impl fmt::Display for Kept {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.node {
+            Some(node) if !self.own => write!(f, "{node}:{}", self.name),
+            _ => write!(f, "{}", self.name),
+        }
+    }
+}
+
+/// A node whose transitions could not be listed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Missing {
+    /// The node name; `None` means all other nodes.
+    pub node: Option<String>,
+    /// The reason.
+    pub why: String,
+}
+
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let node = self.node.as_deref().unwrap_or("the other nodes");
+        write!(f, "transitions from {node} are missing: {}", self.why)
+    }
+}
+
+/// The archived transitions of all nodes.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct All {
+    /// The transitions, newest last.
+    pub found: Vec<Kept>,
+    /// Nodes that did not respond.
+    pub missing: Vec<Missing>,
+}
+
+/// Lists the `last` newest transitions across all nodes.
+pub fn list(access: &mut dyn Access, data: &Path, last: usize) -> Result<All, Failure> {
+    let ask = InputsAsk::List { last: last as u64 };
+    let told = access
+        .live()
+        .then(|| question(access, InputsRequest { node: None, ask }));
+    let told = match told {
+        Some(Ok(told)) => told,
+        other => {
+            let why = other.and_then(Result::err).map(|failure| failure.message);
+            let mut all = here(data)?;
+            all.missing
+                .extend(why.map(|why| Missing { node: None, why }));
+            return Ok(all.newest(last));
+        }
+    };
+    let mut all = All::default();
+    for node in told {
+        let name = Some(node.node);
+        match node.told {
+            InputsTold::Listed(listed) => {
+                let read = |it: KeptInput| {
+                    Some(Kept {
+                        kept_ms: it.kept_ms,
+                        name: Name::parse(&it.name)?,
+                        node: name.clone(),
+                        own: node.own,
+                    })
+                };
+                all.found.extend(listed.into_iter().filter_map(read));
+            }
+            InputsTold::Failed(why) => all.missing.push(Missing { node: name, why }),
+            InputsTold::Piece { .. } => all.missing.push(Missing {
+                node: name,
+                why: "unexpected response".to_owned(),
+            }),
+        }
+    }
+    Ok(all.newest(last))
+}
+
+impl All {
+    fn newest(mut self, last: usize) -> Self {
+        self.found.sort();
+        let older = self.found.len().saturating_sub(last);
+        self.found.drain(..older);
+        self
+    }
+}
+
+fn here(data: &Path) -> Result<All, Failure> {
+    let folder = scheduler_inputs::folder(data);
+    let names = scheduler_inputs::dated(data).map_err(|error| {
+        let failure = Failure::from(error);
+        let text = format!("{}: {failure}", folder.display());
+        Failure::new(failure.exit, text).cure(
+            "without a running daemon only root can list transitions; with one, any user who \
+                 can read the configuration can",
+        )
+    })?;
+    let found = names.into_iter().map(|(at, name)| {
+        let since = at.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+        Kept {
+            kept_ms: i64::try_from(since.as_millis()).unwrap_or(i64::MAX),
+            name,
+            node: None,
+            own: true,
+        }
+    });
+    Ok(All {
+        found: found.collect(),
+        missing: Vec::new(),
+    })
+}
+
+/// Reads the scheduler input of a transition.
+pub fn read(access: &mut dyn Access, data: &Path, kept: &Kept) -> Result<Saved, Failure> {
+    if kept.own
+        && let Ok(saved) = scheduler_inputs::read(data, kept.name)
+    {
+        return Ok(saved);
+    }
+    match &kept.node {
+        Some(node) => fetch(access, node, kept.name),
+        None => scheduler_inputs::read(data, kept.name).map_err(|error| broken(kept.name, &error)),
+    }
+}
+
+/// Fetches a scheduler input from the given node.
+pub fn fetch(access: &mut dyn Access, node: &str, name: Name) -> Result<Saved, Failure> {
+    let mut packed = Vec::new();
+    loop {
+        let request = InputsRequest {
+            node: Some(node.to_owned()),
+            ask: InputsAsk::Read {
+                name: name.to_string(),
+                offset: packed.len() as u64,
+            },
+        };
+        let told = question(access, request)?.pop().map(|it| it.told);
+        let why = match told {
+            Some(InputsTold::Piece { of, .. }) if of > MOST => {
+                format!("input too large ({of} bytes)")
+            }
+            Some(InputsTold::Piece { bytes, of }) => {
+                let bytes = STANDARD.decode(bytes);
+                let bytes = bytes.map_err(|e| Failure::new(CrmExit::PROTOCOL, e.to_string()))?;
+                packed.extend_from_slice(&bytes);
+                if !bytes.is_empty() && (packed.len() as u64) < of {
+                    continue;
+                }
+                return scheduler_inputs::unpacked(name, &packed)
+                    .map_err(|error| broken(name, &error));
+            }
+            Some(InputsTold::Failed(why)) => why,
+            _ => "unexpected response".to_owned(),
+        };
+        let text = format!("failed to fetch scheduler input {name} from {node}: {why}");
+        return Err(
+            Failure::new(CrmExit::NO_SUCH, text).cure("crm history lists the archived transitions")
+        );
+    }
+}
+
+fn broken(name: Name, error: &scheduler_inputs::Error) -> Failure {
+    Failure::new(CrmExit::NO_INPUT, format!("{name}: {error}"))
+        .cure("crm history lists the archived transitions")
+}

@@ -1,0 +1,143 @@
+//! Waits for the cluster to become idle after a change.
+
+use std::time::Duration;
+
+use crate::{
+    access::Access,
+    clock::Mono,
+    failure::Failure,
+    ops::{cluster, plan::left},
+    rpc::CheckupRequest,
+    terms::CrmExit,
+    waiting::Waiting,
+};
+
+/// Polling interval.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Interval between checks for actions that repeat without effect, in milliseconds.
+const DOUBT_MS: u64 = 5_000;
+
+/// Waits until the daemon, which may just have started, responds, and then until the cluster is
+/// idle.
+pub fn ready(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
+    let end = Mono::now().plus(seconds * 1000);
+    let mut waiting = Waiting::begin();
+    loop {
+        match access.cib() {
+            Err(failure) if failure.exit == CrmExit::DISCONNECTED && Mono::now() < end => {
+                waiting.show("the daemon is not responding yet");
+                waiting.pause(PAUSE)?;
+            }
+            Err(failure) => return Err(failure),
+            Ok(_) => return idle(access, end.since(Mono::now()).div_ceil(1000)),
+        }
+    }
+}
+
+/// Waits until a transition computed from the CIB is empty. Returns immediately when offline.
+///
+/// # Errors
+/// Fails on timeout, or if the cluster keeps repeating actions without effect.
+pub fn idle(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
+    if !access.live() {
+        return Ok(());
+    }
+    let end = Mono::now().plus(seconds * 1000);
+    let mut quiet = 0;
+    let mut doubt = Mono::now().plus(DOUBT_MS);
+    let mut waiting = Waiting::begin();
+    loop {
+        let cib = access.cib()?;
+        match left(&cib) {
+            None => quiet += 1,
+            Some(left) => {
+                quiet = 0;
+                waiting.show(&left);
+                if Mono::now() >= doubt {
+                    is_of_use(access)?;
+                    doubt = Mono::now().plus(DOUBT_MS);
+                }
+            }
+        }
+        if quiet >= 2 {
+            return Ok(());
+        }
+        if Mono::now().0 >= end.0 {
+            return Err(Failure::new(
+                CrmExit::TIMEOUT,
+                format!("the cluster is still busy after {seconds} s"),
+            )
+            .cure("see crm status and crm explain RESOURCE"));
+        }
+        waiting.pause(PAUSE)?;
+    }
+}
+
+/// Fails if actions repeat without effect. An unchanged transition is retried with a backoff of up
+/// to 15 minutes, which is too long to wait for.
+fn is_of_use(access: &mut dyn Access) -> Result<(), Failure> {
+    // A user who may not request the reports keeps waiting.
+    let Ok(nodes) = cluster::reports(access, CheckupRequest::default()) else {
+        return Ok(());
+    };
+    let deeds: Vec<String> = nodes.into_iter().flat_map(|node| node.in_vain).collect();
+    if deeds.is_empty() {
+        return Ok(());
+    }
+    let text = format!("actions are repeating without effect: {}", deeds.join(", "));
+    Err(Failure::new(CrmExit::ERROR, text).cure(
+        "run crm explain RESOURCE to see why they are scheduled, or crm resource refresh RESOURCE \
+         to probe again",
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        cib::{Cib, Command},
+        rpc::{AdminAnswer, AdminRequest, NodeReport},
+        xml::Element,
+    };
+
+    /// A mock two-node cluster whose second node is DC and repeats these actions without effect.
+    struct Two(Vec<String>);
+
+    impl Access for Two {
+        fn cib(&mut self) -> Result<Cib, Failure> {
+            Ok(Cib::empty())
+        }
+
+        fn write(&mut self, _: Command) -> Result<Option<Element>, Failure> {
+            Ok(None)
+        }
+
+        fn ask(&mut self, _: AdminRequest) -> Result<AdminAnswer, Failure> {
+            let second = NodeReport {
+                in_vain: self.0.clone(),
+                ..NodeReport::default()
+            };
+            let nodes = vec![NodeReport::default(), second];
+            Ok(AdminAnswer::Json(
+                serde_json::to_value(nodes).unwrap_or_default(),
+            ))
+        }
+
+        fn live(&self) -> bool {
+            true
+        }
+    }
+
+    #[test]
+    fn wait_fails_when_actions_repeat_without_effect() {
+        let of = |deeds: &[&str]| {
+            let deeds = deeds.iter().map(ToString::to_string).collect();
+            is_of_use(&mut Two(deeds))
+        };
+        assert!(of(&[]).is_ok());
+        let failure = of(&["vip_start_0 on n1"]).expect_err("an hour of waiting");
+        let text = failure.to_string();
+        assert!(text.contains("vip_start_0 on n1"), "{text}");
+    }
+}

@@ -1,0 +1,150 @@
+//! Command output, protected against terminal escape injection.
+//!
+//! User-supplied text (names, values, comments, agent output) must not move the cursor, hide text
+//! or reverse its direction, so on a terminal every control character is printed as its code point.
+//! Pipes and files get the bytes unchanged: nothing interprets them there, and scripts must read
+//! back what was written. Our own colours and cursor movements go through [`Out::paint`].
+
+use std::borrow::Cow;
+use std::io::{IsTerminal, Write};
+use std::sync::Arc;
+use std::sync::Mutex;
+
+/// An output stream, file or other writer.
+pub struct Out {
+    to: Box<dyn Write>,
+    terminal: bool,
+}
+
+impl Out {
+    /// Wraps a standard stream.
+    pub fn on(stream: impl Write + IsTerminal + 'static) -> Self {
+        Self {
+            terminal: stream.is_terminal(),
+            to: Box::new(stream),
+        }
+    }
+
+    /// Wraps a file or an in-memory buffer.
+    pub fn to(writer: impl Write + 'static) -> Self {
+        Self {
+            to: Box::new(writer),
+            terminal: false,
+        }
+    }
+
+    /// Whether the output is a terminal.
+    #[doc(hidden)]
+    pub fn is_terminal(&self) -> bool {
+        self.terminal
+    }
+
+    /// Writes text with escape sequences. User-supplied parts must be escaped with [`visible`]
+    /// first.
+    ///
+    /// # Errors
+    /// Fails if the stream is closed.
+    #[doc(hidden)]
+    pub fn paint(&mut self, text: &str) -> std::io::Result<()> {
+        self.to.write_all(text.as_bytes())
+    }
+}
+
+impl Write for Out {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        if !self.terminal {
+            return self.to.write(bytes);
+        }
+        let text = String::from_utf8_lossy(bytes);
+        self.to.write_all(visible(&text).as_bytes())?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        self.to.flush()
+    }
+}
+
+/// Whether a terminal would interpret the character instead of showing it. The last ranges are
+/// bidirectional controls.
+fn acts(c: char) -> bool {
+    (c.is_control() && !matches!(c, '\n' | '\t'))
+        || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Escapes each character that a terminal would interpret as `\u{..}`.
+#[doc(hidden)]
+pub fn visible(text: &str) -> Cow<'_, str> {
+    if !text.contains(acts) {
+        return text.into();
+    }
+    let mut shown = String::with_capacity(text.len() + 16);
+    for c in text.chars() {
+        match acts(c) {
+            true => shown.extend(c.escape_unicode()),
+            false => shown.push(c),
+        }
+    }
+    shown.into()
+}
+
+/// Like `visible`, but preserves byte offsets: each byte of such a character becomes `?`.
+pub(crate) fn visible_in_place(text: &str) -> String {
+    let shown = |c: char| match acts(c) {
+        true => "?".repeat(c.len_utf8()),
+        false => c.to_string(),
+    };
+    text.chars().map(shown).collect()
+}
+
+/// An in-memory output buffer.
+#[derive(Clone, Default)]
+#[doc(hidden)]
+pub struct Kept(Arc<Mutex<Vec<u8>>>);
+
+impl Kept {
+    /// Takes the text written so far.
+    pub fn take(&self) -> String {
+        let bytes = std::mem::take(&mut *self.0.lock().expect("no panic while held"));
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+}
+
+impl Write for Kept {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0
+            .lock()
+            .expect("no panic while held")
+            .extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::out::Kept;
+
+    #[test]
+    fn escapes_control_characters_on_a_terminal() {
+        let text = "a\tb\u{1b}[2J\r\u{9b}1A\u{7f}\u{202e}ä\n";
+        let shown = "a\tb\\u{1b}[2J\\u{d}\\u{9b}1A\\u{7f}\\u{202e}ä\n";
+        for (terminal, expected) in [(true, shown), (false, text)] {
+            let kept = Kept::default();
+            let mut out = Out {
+                to: Box::new(kept.clone()),
+                terminal,
+            };
+            write!(out, "{text}").expect("it is kept");
+            assert_eq!(kept.take(), expected);
+            out.paint("\u{1b}[H").expect("it is kept");
+            assert_eq!(kept.take(), "\u{1b}[H");
+        }
+        assert_eq!(visible_in_place(text).len(), text.len());
+        assert!(!visible_in_place(text).contains(acts));
+    }
+}

@@ -1,0 +1,91 @@
+//! Formats configuration history entries and configuration diffs.
+
+use similar::TextDiff;
+
+use crate::{
+    cib::config::constraint::ENDS,
+    language::{Document, Secrets},
+    ops::config_history::author,
+    raft::HistoryEntry,
+    terms::DateTime,
+    xml::Element,
+};
+
+/// Maximum number of objects listed per change.
+const NAMED: usize = 6;
+
+/// Formats a change on one line: number, time, version, client, author, node, objects and comment.
+pub fn line(entry: &HistoryEntry) -> String {
+    format!(
+        "{:>5}  {}  {:<9}  {}",
+        entry.number,
+        DateTime::from_epoch(entry.time_s),
+        entry.version,
+        by_and_what(entry)
+    )
+}
+
+/// Formats a change without its time and version.
+pub fn told(entry: &HistoryEntry) -> String {
+    format!("{}: {}", entry.number, by_and_what(entry))
+}
+
+fn by_and_what(entry: &HistoryEntry) -> String {
+    let client = match entry.client.as_str() {
+        "" => "?",
+        client => client,
+    };
+    let mut out = format!("{client} by {}", author(entry));
+    if !entry.node.is_empty() {
+        out.push_str(&format!(" on {}", entry.node));
+    }
+    let names: Vec<String> = entry.objects.iter().map(ToString::to_string).collect();
+    if !names.is_empty() {
+        out.push_str(&format!("  {}", names[..names.len().min(NAMED)].join(" ")));
+    }
+    if names.len() > NAMED {
+        out.push_str(&format!(" and {} more", names.len() - NAMED));
+    }
+    if !entry.comment.is_empty() {
+        out.push_str(&format!("  # {}", entry.comment));
+    }
+    out
+}
+
+/// Renders a configuration for display, with secrets masked.
+pub fn text_of(configuration: &Element) -> String {
+    Document::new(Secrets::default().masked(configuration)).show(|_, _| true)
+}
+
+/// Like `text_of`, limited to these objects and the objects that refer to them.
+pub fn text_about(configuration: &Element, ids: &[&str]) -> String {
+    Document::new(Secrets::default().masked(configuration))
+        .show(|_, element| ids.iter().any(|id| mentions(element, id)))
+}
+
+/// Whether an element has, contains or references this id.
+pub fn mentions(element: &Element, id: &str) -> bool {
+    let mut names = ENDS.into_iter().chain(["id", "template"]);
+    names.any(|name| element.get(name) == Some(id))
+        || element.children().any(|child| mentions(child, id))
+}
+
+/// The output for identical configurations.
+pub const NO_DIFFERENCE: &str = "no difference";
+
+/// Returns a unified diff of two configurations in crm shell syntax.
+pub fn lines_changed(old: &Element, new: &Element) -> String {
+    if old == new {
+        return NO_DIFFERENCE.to_owned();
+    }
+    let (old, new) = (text_of(old), text_of(new));
+    let diff = TextDiff::from_lines(&old, &new);
+    let text = diff.unified_diff().context_radius(1).to_string();
+    if text.is_empty() {
+        "a difference that is not shown here: it is in a secret, or cannot be expressed in crm \
+         shell syntax (--xml)"
+            .to_owned()
+    } else {
+        text
+    }
+}

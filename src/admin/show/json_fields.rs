@@ -1,0 +1,123 @@
+//! Adds normalized fields to JSON output: RFC 3339 times, single-word lowercase states, and loss
+//! proofs. The fields of earlier releases are kept.
+
+use serde_json::{Map, Value, json};
+
+/// Keys of numeric timestamps: seconds since the Unix epoch, unless the name says otherwise.
+const MOMENTS: [&str; 7] = [
+    "time",
+    "since",
+    "until",
+    "since_s",
+    "until_s",
+    "time_s",
+    "completed_ms",
+];
+/// Keys of states, which are either a string or an object tagged with the state name.
+const STATES: [&str; 2] = ["state", "action"];
+
+/// Formats milliseconds since the Unix epoch as `2026-12-24T12:29:03.25Z`.
+pub fn moment(ms: i64) -> String {
+    let at = jiff::Timestamp::from_millisecond(ms);
+    at.unwrap_or_default().to_string()
+}
+
+/// Adds `at` next to `time`, `until_at` next to `until_s`, and `state_word` next to the state of a
+/// peer or fencing operation.
+pub fn beside(value: &mut Value) {
+    match value {
+        Value::Array(all) => all.iter_mut().for_each(beside),
+        Value::Object(object) => {
+            let more: Vec<(String, Value)> = MOMENTS
+                .iter()
+                .filter_map(|name| Some((*name, object.get(*name)?.as_i64()?)))
+                .map(|(name, at)| {
+                    let ms = match name.ends_with("_ms") {
+                        true => at,
+                        false => at.saturating_mul(1000),
+                    };
+                    (named(name), moment(ms).into())
+                })
+                .collect();
+            object.extend(more);
+            // Attribute names are user-defined; leave them alone.
+            for (name, inside) in object.iter_mut().filter(|(name, _)| *name != "attributes") {
+                if matches!(name.as_str(), "peers" | "history") {
+                    each(inside, with_words);
+                }
+                beside(inside);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn named(name: &str) -> String {
+    let name = name.trim_end_matches("_ms").trim_end_matches("_s");
+    match name {
+        "time" => "at".to_owned(),
+        name => format!("{name}_at"),
+    }
+}
+
+fn each(list: &mut Value, mut work: impl FnMut(&mut Map<String, Value>)) {
+    let all = list.as_array_mut().into_iter().flatten();
+    all.filter_map(Value::as_object_mut).for_each(&mut work);
+}
+
+fn with_words(object: &mut Map<String, Value>) {
+    for name in STATES {
+        let word = match object.get(name) {
+            Some(Value::String(word)) => word.to_lowercase(),
+            Some(Value::Object(tagged)) => match tagged.keys().next() {
+                Some(word) => word.to_lowercase(),
+                None => continue,
+            },
+            _ => continue,
+        };
+        object.insert(format!("{name}_word"), word.into());
+    }
+}
+
+/// Describes how a node's loss was proven: by `lease` or `watchdog`; any other value names who
+/// fenced it.
+pub fn proven(proof: &str) -> Value {
+    match proof {
+        "lease" | "watchdog" => json!({ "level": proof, "by": null }),
+        by => json!({ "level": "fenced", "by": by }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adds_normalized_fields_and_keeps_original_ones() {
+        let mut value = json!({
+            "time": 60,
+            "nodes": [{"attributes": {"until": 7, "time": "soon"}}],
+            "trial": {"until_s": 0},
+            "peers": [{"state": {"Alive": {"incarnation": 5}}}, {"state": "Expired"}],
+            "fencing": {"history": [{"state": "Done", "action": "Reboot", "completed_ms": 1500}]},
+        });
+        beside(&mut value);
+        let expected = json!({
+            "time": 60,
+            "at": "1970-01-01T00:01:00Z",
+            "nodes": [{"attributes": {"until": 7, "time": "soon"}}],
+            "trial": {"until_s": 0, "until_at": "1970-01-01T00:00:00Z"},
+            "peers": [
+                {"state": {"Alive": {"incarnation": 5}}, "state_word": "alive"},
+                {"state": "Expired", "state_word": "expired"},
+            ],
+            "fencing": {"history": [{
+                "state": "Done", "state_word": "done",
+                "action": "Reboot", "action_word": "reboot",
+                "completed_ms": 1500, "completed_at": "1970-01-01T00:00:01.5Z",
+            }]},
+        });
+        assert_eq!(value, expected);
+        assert_eq!(proven("host1"), json!({"level": "fenced", "by": "host1"}));
+    }
+}

@@ -1,0 +1,63 @@
+//! Formats cluster status for display: nodes, resources and failures as lists of lines.
+//! Inputs: `Facts` as the policy engine reads them from a CIB, and the display options.
+//! Outputs: trees of lines, and the text rendered from them.
+//! Side effects: none; pure.
+
+mod agent_result;
+mod bans;
+mod brief;
+#[doc(hidden)]
+pub mod changes;
+mod clone;
+#[doc(hidden)]
+pub mod daemon;
+mod fencing;
+mod history;
+#[doc(hidden)]
+pub mod json_fields;
+#[doc(hidden)]
+pub mod monitor;
+mod moves;
+mod nodes;
+mod operation_list;
+mod options;
+mod page;
+mod paths;
+mod protection;
+#[doc(hidden)]
+pub mod quorum;
+mod resources;
+mod sections;
+#[doc(hidden)]
+pub mod service_states;
+mod status;
+#[doc(hidden)]
+pub mod virtual_server;
+mod watchdog;
+pub mod xml;
+
+#[doc(hidden)]
+pub use agent_result::by_hand;
+pub use bans::{ban_elements, ban_list};
+pub use fencing::Fencing;
+pub use history::{node_history, operations};
+pub use moves::{move_list, move_values};
+pub use nodes::{NodeWords, mixed_version, node_list, node_name, node_words};
+#[doc(hidden)]
+pub use operation_list::recorded;
+pub use options::Wanted;
+pub use page::{Entry, Page};
+#[doc(hidden)]
+pub use paths::{lost_paths, path};
+pub use protection::{FenceDevice, Protection, fence_device_states, fence_devices, protections};
+pub use resources::resource_list;
+#[doc(hidden)]
+pub use resources::{entry, shown_role, state_line};
+pub use sections::{failed_actions, node_attributes, tickets};
+pub use status::{counts_line, instances, status};
+#[doc(hidden)]
+pub use watchdog::LocalWatchdog;
+
+// Released library paths.
+#[doc(hidden)]
+pub use crate::ops::config_history::Wish;

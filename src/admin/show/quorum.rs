@@ -1,0 +1,129 @@
+//! Formats votes, quorum and members as `corosync-quorumtool` does.
+
+use crate::{
+    clock,
+    failure::Failure,
+    ops::membership::Ring,
+    raft::Member,
+    terms::{CrmExit, DateTime, NodeId},
+};
+
+/// How members are listed.
+#[derive(Debug, Default)]
+pub struct Style {
+    /// Whether to add the quorum device column that scripts expect.
+    pub parsable: bool,
+    /// Whether to print node ids in hexadecimal.
+    pub hexadecimal: bool,
+    /// Whether to print addresses instead of names.
+    pub addresses: bool,
+    /// Whether to print all addresses of each node.
+    pub all: bool,
+    /// The sort order.
+    pub by: Order,
+}
+
+/// The sort key for members.
+#[derive(Debug, Default, Clone, Copy)]
+pub enum Order {
+    #[default]
+    Address,
+    Name,
+    Id,
+}
+
+/// Formats quorum, votes and the member list.
+pub fn status(ring: &Ring, style: &Style) -> String {
+    let now = clock::wall_s();
+    let now = DateTime::from_epoch(now).at_offset(clock::utc_offset_s(now));
+    let (expected, total) = ring.votes();
+    let here = ring.members().iter().filter(|member| ring.is_here(member));
+    let (yes, flags) = match ring.status.quorate {
+        true => ("Yes", "Quorate"),
+        false => ("No", ""),
+    };
+    format!(
+        "Quorum information\n\
+         ------------------\n\
+         Date:             {}\n\
+         Quorum provider:  systole_raft\n\
+         Nodes:            {}\n\
+         Node ID:          {}\n\
+         Ring ID:          {}\n\
+         Quorate:          {yes}\n\n\
+         Votequorum information\n\
+         ----------------------\n\
+         Expected votes:   {expected}\n\
+         Highest expected: {expected}\n\
+         Total votes:      {total}\n\
+         Quorum:           {}{}\n\
+         Flags:            {flags}\n\n{}",
+        now.ctime(),
+        here.count(),
+        number(ring.status.me, style),
+        ring.id(),
+        expected / 2 + 1,
+        if ring.status.quorate {
+            "  "
+        } else {
+            " Activity blocked"
+        },
+        members(ring, style),
+    )
+}
+
+fn number(id: NodeId, style: &Style) -> String {
+    match style.hexadecimal {
+        true => format!("0x{:08x}", id.0),
+        false => id.to_string(),
+    }
+}
+
+/// Formats the reachable members.
+pub fn members(ring: &Ring, style: &Style) -> String {
+    let mut here: Vec<&Member> = ring
+        .members()
+        .iter()
+        .filter(|member| ring.is_here(member))
+        .collect();
+    match style.by {
+        Order::Address => here.sort_by_key(|member| member.addresses.first().copied()),
+        Order::Name => here.sort_by(|a, b| a.name.cmp(&b.name)),
+        Order::Id => here.sort_by_key(|member| member.id),
+    }
+    let mut text = String::from("Membership information\n----------------------\n");
+    // Scripts read the fourth column. There is never a quorum device vote.
+    let (head, device) = match style.parsable {
+        true => ("    Nodeid      Votes    Qdevice Name", "         NR"),
+        false => ("    Nodeid      Votes Name", ""),
+    };
+    text.push_str(head);
+    for member in here {
+        let votes = u8::from(member.role.votes());
+        let local = if ring.is_me(member) { " (local)" } else { "" };
+        text.push_str(&format!(
+            "\n{:>10} {votes:>10}{device} {}{local}",
+            number(member.id, style),
+            shown(member, style),
+        ));
+    }
+    text
+}
+
+fn shown(member: &Member, style: &Style) -> String {
+    if !style.addresses && !style.all {
+        return member.name.to_string();
+    }
+    let take = if style.all { usize::MAX } else { 1 };
+    let addresses = member.addresses.iter().take(take);
+    let addresses: Vec<String> = addresses.map(|it| it.ip().to_string()).collect();
+    addresses.join(", ")
+}
+
+/// Fails with exit code 2 if there is no quorum.
+pub fn result(ring: &Ring) -> Result<(), Failure> {
+    match ring.status.quorate {
+        true => Ok(()),
+        false => Err(Failure::new(CrmExit(2), "")),
+    }
+}

@@ -1,0 +1,409 @@
+//! Formats the resource list; clones are in their own file. (rules/simulation §5)
+
+use super::{
+    brief,
+    clone::clone_entry,
+    options::{Wanted, is_active, parts_of},
+    page::Entry,
+    virtual_server,
+};
+use crate::{
+    policy::{
+        NodeIdx, RscIdx,
+        facts::{Facts, Kind, Replica},
+    },
+    terms::{OcfExit, OpKey, Role, Verb},
+};
+
+/// Builds the resource section, with a placeholder line if it is empty.
+pub fn resource_list(facts: &Facts, wanted: &Wanted) -> Entry {
+    let shown = facts
+        .top
+        .iter()
+        .copied()
+        .filter(|rsc| is_shown(facts, *rsc, wanted));
+    let (counted, single): (Vec<RscIdx>, Vec<RscIdx>) = shown.partition(|rsc| {
+        wanted.brief && !wanted.by_node && matches!(facts.rscs[*rsc].kind, Kind::Primitive)
+    });
+    let mut entries = brief::lines(facts, &counted, wanted.inactive);
+    entries.extend(
+        single
+            .into_iter()
+            .filter_map(|rsc| entry(facts, rsc, wanted)),
+    );
+    let (title, nothing) = match (wanted.by_node, wanted.inactive) {
+        (true, _) => ("Inactive Resources", "No inactive resources"),
+        (false, true) => ("Full List of Resources", "No resources"),
+        (false, false) => ("Active Resources", "No active resources"),
+    };
+    if entries.is_empty() {
+        entries.push(Entry::Item(nothing.into()));
+    }
+    Entry::List(title.into(), entries)
+}
+
+fn is_shown(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> bool {
+    if facts.rscs[rsc].flags.removed && !is_active(facts, rsc, true) {
+        return false;
+    }
+    if !wanted.shows_rsc(facts, rsc) {
+        return false;
+    }
+    let some = is_active(facts, rsc, false);
+    if wanted.by_node {
+        return !is_active(facts, rsc, true);
+    }
+    if !some && !wanted.inactive {
+        return false;
+    }
+    // In brief mode, primitives are counted separately for each node.
+    let counted = wanted.brief && matches!(facts.rscs[rsc].kind, Kind::Primitive);
+    counted || !wanted.elsewhere(facts, rsc)
+}
+
+/// Formats a resource and its children.
+#[doc(hidden)]
+pub fn entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
+    match &facts.rscs[rsc].kind {
+        Kind::Primitive => primitive_entry(facts, rsc, wanted),
+        Kind::Group(_) => group_entry(facts, rsc, wanted),
+        Kind::Clone(_) => clone_entry(facts, rsc, wanted),
+        Kind::Bundle(_) => bundle_entry(facts, rsc, wanted),
+    }
+}
+
+pub(super) fn primitive_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
+    let it = &facts.rscs[rsc];
+    if it.flags.internal && !wanted.detail {
+        return None;
+    }
+    let node = facts
+        .current_node(rsc)
+        .or_else(|| it.pending.as_ref().map(|pending| pending.node))
+        .or_else(|| lock_node(facts, rsc));
+    let mut line = primitive_line(facts, rsc, it.printable_id().as_str(), node, wanted);
+    // For clones, the status is shown on separate lines.
+    let is_alone = facts.rscs[facts.top_of(rsc)].clone_facts().is_none();
+    if let Some(node) = node.filter(|_| wanted.states && is_alone)
+        && let Some(state) = virtual_server::state_on(facts, rsc, node)
+    {
+        line.push_str(&format!(", {state}"));
+    }
+    Some(Entry::Item(line))
+}
+
+fn lock_node(facts: &Facts, rsc: RscIdx) -> Option<NodeIdx> {
+    facts.rscs[rsc].lock.map(|(node, _)| node)
+}
+
+/// Returns the displayed role: a started instance of a promotable clone is unpromoted.
+#[doc(hidden)]
+pub fn shown_role(facts: &Facts, rsc: RscIdx) -> Role {
+    let role = facts.rscs[rsc].role;
+    if role == Role::Started && is_promotable(facts, rsc) {
+        Role::Unpromoted
+    } else {
+        role
+    }
+}
+
+/// Whether its topmost ancestor (excluding bundles) is promotable.
+fn is_promotable(facts: &Facts, rsc: RscIdx) -> bool {
+    facts.rscs[facts.top_of(rsc)].flags.promotable
+}
+
+/// `db (ocf:heartbeat:pgsql): Started n1 (unmanaged)`. (rules/simulation §5.2)
+pub(super) fn primitive_line(
+    facts: &Facts,
+    rsc: RscIdx,
+    name: &str,
+    node: Option<NodeIdx>,
+    wanted: &Wanted,
+) -> String {
+    let it = &facts.rscs[rsc];
+    let several = it.active.len() > 1;
+    let node = node.filter(|_| !wanted.below_node && !wanted.without_nodes && !several);
+    let mut words = vec![format!("{name}\t({}):\t", agent(facts, rsc))];
+    if it.flags.removed {
+        words.push("ORPHANED".into());
+    }
+    let role = shown_role(facts, rsc);
+    if it.flags.failed {
+        words.push("FAILED".into());
+        if role > Role::Unpromoted {
+            words.push(role.to_string());
+        }
+    } else {
+        let pending = pending_word(facts, rsc).filter(|_| wanted.pending);
+        words.push(pending.map_or_else(|| role.to_string(), str::to_owned));
+    }
+    if let Some(node) = node {
+        words.push(facts.nodes[node].name.to_string());
+    }
+    if role == Role::Stopped
+        && let Some(exit) = masked_probe(facts, rsc, node)
+    {
+        words.push(format!("({})", exit.text()));
+    }
+    let flags = flags(facts, rsc, node, wanted);
+    if !flags.is_empty() {
+        words.push(format!("({})", flags.join(", ")));
+    }
+    if let Some(text) = description(facts, rsc, wanted) {
+        words.push(format!("({text})"));
+    }
+    if several && !wanted.below_node && !wanted.without_nodes {
+        let names: Vec<&str> = it
+            .active
+            .iter()
+            .map(|node| facts.nodes[*node].name.as_str())
+            .collect();
+        words.push(super::nodes::bracketed(&names));
+    }
+    words.join(" ")
+}
+
+/// Formats a primitive and its state without the node.
+#[doc(hidden)]
+pub fn state_line(facts: &Facts, rsc: RscIdx) -> String {
+    let wanted = Wanted {
+        below_node: true,
+        pending: true,
+        ..Wanted::default()
+    };
+    let name = facts.rscs[rsc].printable_id();
+    primitive_line(facts, rsc, name.as_str(), None, &wanted)
+}
+
+pub(super) fn agent(facts: &Facts, rsc: RscIdx) -> String {
+    let agent = &facts.rscs[rsc].agent;
+    match &agent.provider {
+        Some(provider) => format!("{}:{provider}:{}", agent.class, agent.kind),
+        None => format!("{}:{}", agent.class, agent.kind),
+    }
+}
+
+/// Returns the word for a pending action.
+pub(super) fn pending_word(facts: &Facts, rsc: RscIdx) -> Option<&'static str> {
+    match facts.rscs[rsc].pending.as_ref()?.task {
+        Verb::Start => Some("Starting"),
+        Verb::Stop => Some("Stopping"),
+        Verb::MigrateTo | Verb::MigrateFrom => Some("Migrating"),
+        Verb::Promote => Some("Promoting"),
+        Verb::Demote => Some("Demoting"),
+        _ => None,
+    }
+}
+
+fn flags(facts: &Facts, rsc: RscIdx, node: Option<NodeIdx>, wanted: &Wanted) -> Vec<String> {
+    let it = &facts.rscs[rsc];
+    let mut flags = Vec::new();
+    if node.is_some_and(|node| !facts.nodes[node].online && facts.nodes[node].unclean) {
+        flags.push("UNCLEAN".into());
+    }
+    if node.is_some() && node == lock_node(facts, rsc) {
+        flags.push("LOCKED".into());
+    }
+    let monitoring = it
+        .pending
+        .as_ref()
+        .is_some_and(|pending| pending.task == Verb::Monitor);
+    if wanted.pending && monitoring {
+        flags.push("Monitoring".into());
+    }
+    if let Some(target) = it.meta.get("target-role") {
+        match Role::parse(target) {
+            Some(Role::Stopped) => flags.push("disabled".into()),
+            Some(Role::Unpromoted) if is_promotable(facts, rsc) => {
+                flags.push(format!("target-role:{target}"));
+            }
+            _ => {}
+        }
+    }
+    if it.flags.blocked {
+        flags.push("blocked".into());
+    } else if it.flags.maintenance {
+        flags.push("maintenance".into());
+    } else if !it.flags.managed {
+        flags.push("unmanaged".into());
+    }
+    if it.flags.failure_ignored {
+        flags.push("failure ignored".into());
+    }
+    flags
+}
+
+/// Whether its own target-role keeps it stopped or unpromoted. (rules/simulation §2.2)
+pub(super) fn is_disabled(facts: &Facts, rsc: RscIdx) -> bool {
+    match facts.rscs[rsc]
+        .meta
+        .get("target-role")
+        .and_then(Role::parse)
+    {
+        Some(Role::Stopped) => true,
+        Some(Role::Unpromoted) => is_promotable(facts, rsc),
+        _ => false,
+    }
+}
+
+/// Returns the exit code of a failed probe that is treated as "stopped", for example because the
+/// agent is not installed.
+pub(super) fn masked_probe(facts: &Facts, rsc: RscIdx, node: Option<NodeIdx>) -> Option<OcfExit> {
+    let it = &facts.rscs[rsc];
+    let in_clone = facts.rscs[facts.top_of(rsc)].clone_facts().is_some();
+    let found = facts.failed_ops.iter().find(|failed| {
+        let names = failed
+            .key
+            .parse::<OpKey>()
+            .is_ok_and(|key| key.rsc == it.id || (in_clone && key.rsc == it.xml_id));
+        names && node.is_none_or(|node| node == failed.node) && is_masked(facts, failed)
+    })?;
+    Some(OcfExit(found.rc))
+}
+
+/// Whether a failure is a probe failure that is treated as "stopped". (rules/simulation §5.2.2)
+pub(super) fn is_masked(facts: &Facts, failed: &crate::policy::facts::FailedOp) -> bool {
+    const NOT_INSTALLED: i32 = 7;
+    let (entry, op) = failed.entry;
+    let probe = facts.history.at(entry).recorded.ops[op].is_probe();
+    let rc = OcfExit(failed.rc);
+    probe
+        && (rc == OcfExit::NOT_INSTALLED
+            || rc == OcfExit::INVALID_PARAM
+            || failed.status == NOT_INSTALLED)
+}
+
+fn group_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
+    let it = &facts.rscs[rsc];
+    if !wanted.inactive && !is_active(facts, rsc, false) {
+        return None;
+    }
+    let active = |child: &RscIdx| is_active(facts, *child, false);
+    let named = |child: &RscIdx| wanted.names(facts, *child);
+    let inactive = it.children.iter().filter(|child| !active(child)).count();
+    let mut notes = Vec::new();
+    if !wanted.inactive && inactive > 0 {
+        notes.push(format!(
+            "{inactive} member{} inactive",
+            if inactive == 1 { "" } else { "s" }
+        ));
+    }
+    if is_disabled(facts, rsc) {
+        notes.push("disabled".into());
+    }
+    notes.extend(management(facts, rsc).map(str::to_owned));
+    let asked = it.children.iter().copied();
+    let asked = asked.filter(|child| wanted.shows_rsc(facts, *child));
+    let members: Vec<Entry> = if wanted.brief {
+        // Inactive members are included in the totals.
+        brief::lines(facts, &asked.collect::<Vec<_>>(), true)
+    } else {
+        asked
+            .filter(|child| wanted.inactive || active(child) || named(child))
+            .filter_map(|child| primitive_entry(facts, child, wanted))
+            .collect()
+    };
+    let title = format!(
+        "Resource Group: {}{}",
+        it.id,
+        suffix(facts, rsc, &notes, wanted)
+    );
+    (!members.is_empty()).then_some(Entry::List(title, members))
+}
+
+/// `maintenance` or `unmanaged`, if either.
+pub(super) fn management(facts: &Facts, rsc: RscIdx) -> Option<&'static str> {
+    let flags = &facts.rscs[rsc].flags;
+    if flags.maintenance {
+        Some("maintenance")
+    } else {
+        (!flags.managed).then_some("unmanaged")
+    }
+}
+
+/// Returns the parenthesized notes after the title of a group or clone.
+pub(super) fn suffix(facts: &Facts, rsc: RscIdx, notes: &[String], wanted: &Wanted) -> String {
+    let mut text = String::new();
+    if !notes.is_empty() {
+        text.push_str(&format!(" ({})", notes.join(", ")));
+    }
+    text + &described(facts, rsc, wanted)
+}
+
+fn described(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> String {
+    let text = description(facts, rsc, wanted);
+    text.map_or_else(String::new, |text| format!(" ({text})"))
+}
+
+/// Returns the description if it was requested or the resource is active on several nodes.
+/// (rules/simulation §5.2)
+pub(super) fn description<'f>(facts: &'f Facts, rsc: RscIdx, wanted: &Wanted) -> Option<&'f str> {
+    let it = &facts.rscs[rsc];
+    let asked = wanted.below_node || wanted.detail || wanted.descriptions;
+    let several = it.active.len() > 1;
+    it.element.get("description").filter(|_| asked || several)
+}
+
+fn bundle_entry(facts: &Facts, rsc: RscIdx, wanted: &Wanted) -> Option<Entry> {
+    let it = &facts.rscs[rsc];
+    let bundle = it.bundle()?;
+    let set = if bundle.replicas.len() > 1 {
+        " set"
+    } else {
+        ""
+    };
+    let mut title = format!("Container bundle{set}: {} [{}]", it.id, bundle.image);
+    if it.flags.unique {
+        title.push_str(" (unique)");
+    }
+    title.push_str(&described(facts, rsc, wanted));
+    if let Some(word) = management(facts, rsc) {
+        title.push_str(&format!(" ({word})"));
+    }
+    let shown = bundle.replicas.iter().filter(|replica| {
+        if !parts_of(replica).any(|part| wanted.shows_rsc(facts, part)) {
+            return false;
+        }
+        let active = &facts.rscs[replica.container].active;
+        active.is_empty() || active.iter().any(|node| wanted.shows_node(facts, *node))
+    });
+    let whole = wanted.rscs.is_none() || wanted.names(facts, rsc);
+    let replicas: Vec<Entry> = shown
+        .flat_map(|replica| replica_entries(facts, (bundle.replicas.len(), whole), replica, wanted))
+        .collect();
+    (!replicas.is_empty()).then_some(Entry::List(title, replicas))
+}
+
+/// `of` is the number of replicas; `whole` is whether the whole bundle is selected rather than
+/// parts of it.
+fn replica_entries(
+    facts: &Facts,
+    (of, whole): (usize, bool),
+    replica: &Replica,
+    wanted: &Wanted,
+) -> Vec<Entry> {
+    if wanted.detail || !whole {
+        let implicit = Wanted {
+            detail: true,
+            ..wanted.clone()
+        };
+        let parts = parts_of(replica)
+            .filter(|part| wanted.shows_rsc(facts, *part))
+            .filter_map(|part| primitive_entry(facts, part, &implicit));
+        let parts = Entry::List(String::new(), parts.collect());
+        let title = (of > 1).then(|| Entry::Item(format!("Replica[{}]", replica.offset)));
+        return title.into_iter().chain([parts]).collect();
+    }
+    let named = replica.connection.unwrap_or(replica.container);
+    let mut name = facts.rscs[named].printable_id().to_string();
+    if let Some(address) = &replica.ip_address {
+        name.push_str(&format!(" ({address})"));
+    }
+    let described = replica.child.unwrap_or(replica.container);
+    let node = facts
+        .current_node(replica.container)
+        .or_else(|| lock_node(facts, described));
+    vec![Entry::Item(primitive_line(
+        facts, described, &name, node, wanted,
+    ))]
+}

@@ -1,0 +1,103 @@
+//! The per-node status of virtual servers and VRRP speakers, for callers that do not depend on the
+//! policy engine.
+
+use std::net::SocketAddr;
+
+use super::virtual_server::{is_speaker, is_virtual_server, pictures, stories};
+use crate::{
+    balance::{config, status::Picture},
+    policy::{
+        NodeIdx, RscIdx,
+        facts::{Facts, NodeKind},
+    },
+    vrrp::status::Story,
+};
+
+/// A resource and its status on each node where it can run.
+pub struct Said<T> {
+    pub id: String,
+    pub nodes: Vec<(String, Option<T>)>,
+}
+
+/// The selected virtual servers and speakers.
+#[derive(Default)]
+pub struct States {
+    /// Each with all real servers that are configured or reported by a node.
+    pub virtual_servers: Vec<(Said<Picture>, Vec<SocketAddr>)>,
+    pub speakers: Vec<Said<Story>>,
+    pub now_s: i64,
+}
+
+impl States {
+    /// Collects the states of the whole cluster.
+    pub fn all(facts: &Facts) -> Self {
+        Self::of(facts, facts.rscs.indexes())
+    }
+
+    /// Collects the states of a resource's primitives.
+    pub fn within(facts: &Facts, rsc: RscIdx) -> Self {
+        Self::of(facts, facts.leaves(rsc).into_iter())
+    }
+
+    fn of(facts: &Facts, rscs: impl Iterator<Item = RscIdx>) -> Self {
+        let mut found = Self {
+            now_s: facts.now_s,
+            ..Self::default()
+        };
+        let mut seen: Vec<&str> = Vec::new();
+        for rsc in rscs {
+            let it = &facts.rscs[rsc];
+            let id = it.xml_id.as_str();
+            let (balances, speaks) = (is_virtual_server(it), is_speaker(it));
+            // Report the instances of a clone once.
+            if !(balances || speaks) || seen.contains(&id) {
+                continue;
+            }
+            seen.push(id);
+            if balances {
+                let all = pictures(facts, id);
+                let servers = servers(facts, rsc, &all);
+                found.virtual_servers.push((said(facts, id, all), servers));
+            } else {
+                found.speakers.push(said(facts, id, stories(facts, id)));
+            }
+        }
+        found
+    }
+}
+
+/// Keeps a status only where an instance runs, since an attribute can outlive its speaker.
+fn said<T>(facts: &Facts, id: &str, mut all: Vec<(NodeIdx, T)>) -> Said<T> {
+    let runs_on = |node: &NodeIdx| {
+        let running = &facts.nodes[*node].running;
+        let mut running = running.iter();
+        running.any(|rsc| facts.rscs[*rsc].xml_id.as_str() == id)
+    };
+    all.retain(|(node, _)| runs_on(node));
+    let nodes = facts.node_order.iter().copied();
+    let nodes =
+        nodes.filter(|node| matches!(facts.node_kind(*node), NodeKind::Cluster | NodeKind::Remote));
+    let nodes = nodes.map(|node| {
+        let own = all.iter().position(|(of, _)| *of == node);
+        let name = facts.nodes[node].name.to_string();
+        (name, own.map(|at| all.swap_remove(at).1))
+    });
+    Said {
+        id: id.to_owned(),
+        nodes: nodes.collect(),
+    }
+}
+
+fn servers(facts: &Facts, rsc: RscIdx, all: &[(NodeIdx, Picture)]) -> Vec<SocketAddr> {
+    let params = facts.params(rsc, None);
+    let text = |name: &str| params.get(name).unwrap_or_default();
+    let service = config::read(text("address"), text("config")).ok();
+    let configured = service.iter().flat_map(|service| &service.servers);
+    let mut servers: Vec<SocketAddr> = configured.map(|real| real.address).collect();
+    // A rule may give some nodes different parameters.
+    let seen = all.iter().flat_map(|(_, picture)| &picture.servers);
+    servers.extend(seen.map(|server| server.at));
+    servers.sort();
+    servers.dedup();
+    servers
+}

@@ -1,0 +1,360 @@
+//! Formats the status of virtual servers and VRRP speakers as text and JSON. Each node publishes
+//! the status of its own instances in node attributes. // spec keepalived §9.6
+
+use serde_json::{Value, json};
+
+use crate::{
+    balance::status::{Picture, Server},
+    policy::{
+        NodeIdx, RscIdx,
+        facts::{Facts, Rsc},
+    },
+    terms::span,
+    vrrp::status::Story,
+};
+
+/// Maximum number of servers listed by name; the rest are counted.
+const NAMED: usize = 3;
+
+/// Whether the resource is a virtual server.
+pub(crate) fn is_virtual_server(rsc: &Rsc) -> bool {
+    is_ours(rsc, "VirtualServer")
+}
+
+/// Whether the resource is a VRRP speaker.
+pub(crate) fn is_speaker(rsc: &Rsc) -> bool {
+    is_ours(rsc, "vrrp")
+}
+
+fn is_ours(rsc: &Rsc, kind: &str) -> bool {
+    let agent = &rsc.agent;
+    rsc.is_primitive() && agent.provider.as_deref() == Some("systole") && &*agent.kind == kind
+}
+
+/// Returns the status of this virtual server on each online node.
+pub(crate) fn pictures(facts: &Facts, id: &str) -> Vec<(NodeIdx, Picture)> {
+    said(facts, &Picture::attribute(id), Picture::read)
+}
+
+/// Returns the status of this VRRP speaker on each online node.
+pub(crate) fn stories(facts: &Facts, id: &str) -> Vec<(NodeIdx, Story)> {
+    said(facts, &Story::attribute(id), Story::read)
+}
+
+fn said<T>(facts: &Facts, name: &str, read: fn(&str) -> Option<T>) -> Vec<(NodeIdx, T)> {
+    let nodes = facts.node_order.iter().copied();
+    let up = nodes.filter(|node| facts.nodes[*node].online);
+    up.filter_map(|node| Some((node, read(facts.nodes[node].attributes.get(name)?)?)))
+        .collect()
+}
+
+/// Returns a primitive's status on a node where it runs, as a phrase without final punctuation.
+pub(crate) fn state_on(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+    let it = &facts.rscs[rsc];
+    if !it.active.contains(&node) {
+        return None;
+    }
+    let id = it.xml_id.as_str();
+    if is_virtual_server(it) {
+        let mut all = pictures(facts, id).into_iter();
+        let (_, picture) = all.find(|(of, _)| *of == node)?;
+        return Some(of_picture(&picture, facts.now_s));
+    }
+    if is_speaker(it) {
+        let mut all = stories(facts, id).into_iter();
+        let (_, story) = all.find(|(of, _)| *of == node)?;
+        return Some(of_story(&story));
+    }
+    None
+}
+
+/// Returns the status lines under a clone: one per node and virtual server or speaker.
+pub(super) fn below(facts: &Facts, clone: RscIdx) -> Vec<String> {
+    let leaves = facts.leaves(clone);
+    let is_one = leaves
+        .iter()
+        .all(|leaf| facts.rscs[*leaf].xml_id == facts.rscs[leaves[0]].xml_id);
+    let nodes = facts.node_order.iter().copied();
+    let lines = nodes.flat_map(|node| {
+        let name = &facts.nodes[node].name;
+        leaves.iter().filter_map(move |leaf| {
+            let state = state_on(facts, *leaf, node)?;
+            Some(match is_one {
+                true => format!("{name}: {state}"),
+                false => format!("{name}: {}: {state}", facts.rscs[*leaf].xml_id),
+            })
+        })
+    });
+    lines.collect()
+}
+
+/// `2 of 3 servers, weight 4 of 5 (quorum 2), ipvs; 10.0.2.1:80 down for 4m (TCP_CHECK: refused)`
+pub(crate) fn of_picture(picture: &Picture, now_s: i64) -> String {
+    let servers = &picture.servers;
+    let mut away = downs(servers, now_s);
+    away.extend(drained(servers));
+    if picture.quorum {
+        let serving = servers.iter().filter(|it| it.weight > 0).count();
+        let (weight, all) = weights(picture);
+        let mut parts = vec![format!(
+            "{serving} of {} servers, weight {weight} of {all} (quorum {}), {}",
+            servers.len(),
+            picture.needs,
+            picture.plane
+        )];
+        parts.extend(away);
+        return parts.join("; ");
+    }
+    if away.is_empty() {
+        let (weight, all) = weights(picture);
+        let needs = picture.needs;
+        away.push(format!("weight {weight} of {all} (quorum {needs})"));
+    }
+    let sorry = picture.sorry.map(|at| format!(", sorry server {at}"));
+    format!(
+        "no quorum: {}{}",
+        away.join("; "),
+        sorry.unwrap_or_default()
+    )
+}
+
+/// Returns the effective weight and the configured weight of all real servers.
+fn weights(picture: &Picture) -> (u64, u64) {
+    let sum = |weight: fn(&Server) -> u32| {
+        let weights = picture.servers.iter().map(|it| u64::from(weight(it)));
+        weights.sum::<u64>()
+    };
+    (sum(|it| it.weight), sum(|it| it.of))
+}
+
+/// Describes the real servers that are down, grouped by reason, with the longest downtime of each
+/// group.
+fn downs(servers: &[Server], now_s: i64) -> Vec<String> {
+    let mut groups: Vec<(String, i64, Vec<String>)> = Vec::new();
+    for server in servers {
+        let Some(trouble) = &server.trouble else {
+            continue;
+        };
+        let why = format!("{}: {}", trouble.check, trouble.why);
+        let at = server.at.to_string();
+        match groups.iter_mut().find(|it| it.0 == why) {
+            Some((_, since_s, all)) => {
+                *since_s = trouble.since_s.min(*since_s);
+                all.push(at);
+            }
+            None => groups.push((why, trouble.since_s, vec![at])),
+        }
+    }
+    let groups = groups.into_iter();
+    groups
+        .map(|(why, since_s, all)| {
+            let time = ago(now_s - since_s);
+            format!("{} down for {time} ({why})", listed(&all))
+        })
+        .collect()
+}
+
+fn drained(servers: &[Server]) -> Vec<String> {
+    let drained = servers.iter().filter(|it| it.drained);
+    drained
+        .map(|it| format!("{} {}", it.at, drained_text(it)))
+        .collect()
+}
+
+fn drained_text(server: &Server) -> String {
+    match server.connections {
+        Some(1) => "drained, 1 connection left".to_owned(),
+        Some(count) => format!("drained, {count} connections left"),
+        None => "drained".to_owned(),
+    }
+}
+
+/// Formats a real server's state: `weight 3`, `down for 4m (TCP_CHECK: refused)`,
+/// `drained, 7 connections left`.
+pub fn of_server(server: &Server, now_s: i64) -> String {
+    match &server.trouble {
+        Some(it) => format!(
+            "down for {} ({}: {})",
+            ago(now_s - it.since_s),
+            it.check,
+            it.why
+        ),
+        None if server.drained => drained_text(server),
+        None => format!("weight {}", server.weight),
+    }
+}
+
+/// `a`, `a and b`, `a, b, c and 4 more`
+fn listed(all: &[String]) -> String {
+    match all {
+        [some @ .., last] if !some.is_empty() && all.len() <= NAMED => {
+            format!("{} and {last}", some.join(", "))
+        }
+        [one] => one.clone(),
+        _ => format!(
+            "{} and {} more",
+            all[..NAMED.min(all.len())].join(", "),
+            all.len().saturating_sub(NAMED)
+        ),
+    }
+}
+
+/// Formats an age as `42s`, `4m`, `2h5m` or `3d1h`, with less precision for longer times.
+pub fn ago(seconds: i64) -> String {
+    let seconds = u64::try_from(seconds).unwrap_or(0);
+    let unit = match seconds {
+        0..60 => 1,
+        60..86_400 => 60,
+        _ => 3600,
+    };
+    span::readable((seconds - seconds % unit) * 1000)
+}
+
+/// Formats a speaker's status, e.g. `backup of 192.0.2.7 (priority 110, ours 100)`, and any dropped
+/// adverts.
+pub(crate) fn of_story(story: &Story) -> String {
+    match &story.refused {
+        Some(refused) => format!(
+            "{}; drops adverts of {}: {}",
+            story.text, refused.from, refused.why
+        ),
+        None => story.text.clone(),
+    }
+}
+
+/// Returns a primitive's status as a JSON key and value.
+pub fn values(facts: &Facts, rsc: RscIdx) -> Option<(&'static str, Value)> {
+    let it = &facts.rscs[rsc];
+    let id = it.xml_id.as_str();
+    let is_here = |node: &NodeIdx| it.active.contains(node);
+    let name = |node: NodeIdx| facts.nodes[node].name.as_str();
+    if is_virtual_server(it) {
+        let all = pictures(facts, id).into_iter();
+        let all = all.filter(|(node, _)| is_here(node));
+        let all = all.map(|(node, picture)| picture_value(name(node), &picture));
+        return Some(("virtual_server", all.collect()));
+    }
+    if is_speaker(it) {
+        let all = stories(facts, id).into_iter();
+        let all = all.filter(|(node, _)| is_here(node));
+        let all = all.map(|(node, story)| story_value(name(node), &story));
+        return Some(("vrrp", all.collect()));
+    }
+    None
+}
+
+fn picture_value(node: &str, picture: &Picture) -> Value {
+    let (weight, all) = weights(picture);
+    let servers = picture.servers.iter().map(|it| {
+        let trouble = it.trouble.as_ref();
+        json!({
+            "server": it.at.to_string(),
+            "up": trouble.is_none(),
+            "weight": it.weight,
+            "configured_weight": it.of,
+            "drained": it.drained,
+            "connections": it.connections,
+            "check": trouble.map(|it| &it.check),
+            "reason": trouble.map(|it| &it.why),
+            "down_since": trouble.map(|it| it.since_s),
+        })
+    });
+    json!({
+        "node": node,
+        "plane": picture.plane,
+        "quorum": picture.quorum,
+        "needed_weight": picture.needs,
+        "weight": weight,
+        "configured_weight": all,
+        "servers": servers.collect::<Vec<_>>(),
+        "sorry_server": picture.sorry.map(|at| at.to_string()),
+        "lacks": picture.lacks,
+        "switched_off": picture.off,
+        "rival": picture.rival,
+    })
+}
+
+fn story_value(node: &str, story: &Story) -> Value {
+    json!({
+        "node": node,
+        "state": story.state,
+        "since": story.since_s,
+        "text": story.text,
+        "priority": story.priority,
+        "master": story.master.map(|from| from.to_string()),
+        "master_priority": story.master_priority,
+        "mac": story.mac,
+        "dropped": story.refused.as_ref().map(|it| json!({
+            "from": it.from.to_string(),
+            "reason": it.why,
+        })),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::balance::status::Trouble;
+
+    fn server(at: &str, weight: u32, down: Option<(&str, i64)>) -> Server {
+        Server {
+            at: at.parse().expect("an address"),
+            weight: if down.is_some() { 0 } else { weight },
+            of: weight,
+            drained: false,
+            connections: None,
+            trouble: down.map(|(why, since_s)| Trouble {
+                check: "HTTP_GET".into(),
+                why: why.into(),
+                since_s,
+            }),
+        }
+    }
+
+    #[test]
+    fn formats_server_states_on_one_line() {
+        let refused = Some(("connection refused", 1000));
+        let mut picture = Picture {
+            plane: "ipvs".into(),
+            quorum: true,
+            needs: 2,
+            servers: vec![
+                server("10.0.1.1:80", 3, None),
+                server("10.0.2.1:80", 1, None),
+                server("10.0.3.1:80", 1, refused),
+            ],
+            sorry: Some("10.0.9.1:80".parse().expect("an address")),
+            ..Picture::default()
+        };
+        assert_eq!(
+            of_picture(&picture, 1250),
+            "2 of 3 servers, weight 4 of 5 (quorum 2), ipvs; \
+             10.0.3.1:80 down for 4m (HTTP_GET: connection refused)"
+        );
+        picture.servers[0] = server("10.0.1.1:80", 3, Some(("connection refused", 1100)));
+        picture.servers[1].drained = true;
+        picture.servers[1].connections = Some(7);
+        picture.quorum = false;
+        assert_eq!(
+            of_picture(&picture, 1030),
+            "no quorum: 10.0.1.1:80 and 10.0.3.1:80 down for 30s (HTTP_GET: connection refused); \
+             10.0.2.1:80 drained, 7 connections left, sorry server 10.0.9.1:80"
+        );
+        picture.servers = vec![server("10.0.1.1:80", 1, None)];
+        picture.sorry = None;
+        assert_eq!(
+            of_picture(&picture, 0),
+            "no quorum: weight 1 of 1 (quorum 2)"
+        );
+    }
+
+    #[test]
+    fn abbreviates_long_lists_and_durations() {
+        let names = |count: u8| -> Vec<String> { (0..count).map(|n| n.to_string()).collect() };
+        assert_eq!(listed(&names(1)), "0");
+        assert_eq!(listed(&names(3)), "0, 1 and 2");
+        assert_eq!(listed(&names(9)), "0, 1, 2 and 6 more");
+        let times = [-5, 59, 299, 7505, 90_000 + 59].map(ago);
+        assert_eq!(times, ["0s", "59s", "4m", "2h5m", "1d1h"]);
+    }
+}

@@ -1,0 +1,55 @@
+//! The watchdog of the node that answers a status request.
+
+use serde::Deserialize;
+
+use crate::rpc::ClusterStatus;
+
+/// The guard's report on its watchdog.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+#[doc(hidden)]
+pub struct LocalWatchdog {
+    /// The node's name.
+    #[serde(skip)]
+    pub(crate) node: String,
+    device: String,
+    /// Why it is not armed.
+    why: Option<String>,
+    is_test_file: bool,
+    disks: Vec<SharedDisk>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct SharedDisk {
+    msgwait_ms: u64,
+}
+
+impl LocalWatchdog {
+    /// Returns `None` if the node has no watchdog configured.
+    pub fn of(status: &ClusterStatus) -> Option<Self> {
+        let report = Self::deserialize(status.more.get("watchdog")?).ok()?;
+        let member = status.members.iter().find(|it| it.id == status.me)?;
+        Some(Self {
+            node: member.name.to_string(),
+            ..report
+        })
+    }
+
+    /// Says why the watchdog would not reset the node, if so.
+    pub fn problem(&self) -> Option<String> {
+        let Self { node, device, .. } = self;
+        let why = match &self.why {
+            Some(why) => why,
+            None if self.is_test_file => "it is a test file, which resets nothing",
+            None => return None,
+        };
+        Some(format!("{node} is unprotected by watchdog {device}: {why}"))
+    }
+
+    /// The longest `msgwait` of the node's shared disks; 0 without any.
+    pub(crate) fn msgwait_ms(&self) -> u64 {
+        let all = self.disks.iter().map(|disk| disk.msgwait_ms);
+        all.max().unwrap_or(0)
+    }
+}

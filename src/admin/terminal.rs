@@ -1,0 +1,137 @@
+//! Terminal-only output handling: line wrapping and redrawing the screen in place. Not used for
+//! pipes.
+
+pub mod keyboard;
+
+use std::io::{IsTerminal, stdout};
+
+use rustix::fd::AsFd;
+
+use super::out::visible;
+
+/// Default columns and rows if the terminal does not report its size.
+const SIZE: (usize, usize) = (80, 24);
+
+/// Minimum wrapping width.
+const NARROWEST: usize = 40;
+
+/// Columns of standard output, if it is a terminal.
+pub fn columns() -> Option<usize> {
+    stdout().is_terminal().then(|| size(stdout()).0)
+}
+
+/// Returns the terminal's columns and rows.
+pub(crate) fn size(of: impl AsFd) -> (usize, usize) {
+    let size = rustix::termios::tcgetwinsize(of).ok();
+    let or = |given: Option<u16>, known: usize| {
+        let given = given.map(usize::from).filter(|given| *given > 0);
+        given.unwrap_or(known)
+    };
+    (
+        or(size.map(|size| size.ws_col), SIZE.0),
+        or(size.map(|size| size.ws_row), SIZE.1),
+    )
+}
+
+/// Truncates a line before the last column, where some terminals wrap.
+pub(crate) fn cut(line: &str, columns: usize) -> String {
+    let room = columns.saturating_sub(1);
+    if line.chars().count() <= room {
+        return line.to_owned();
+    }
+    let kept: String = line.chars().take(room.saturating_sub(3)).collect();
+    format!("{kept}...")
+}
+
+/// Wraps lines between words, indenting the continuation lines.
+pub fn wrapped(text: &str, columns: usize) -> String {
+    let columns = columns.max(NARROWEST);
+    let mut out = String::with_capacity(text.len());
+    for line in text.lines() {
+        wrap(&mut out, line, columns);
+        out.push('\n');
+    }
+    out
+}
+
+/// Returns an upper bound of a text's display width, counting a tab as eight columns.
+fn length(text: &str) -> usize {
+    text.chars().map(|c| if c == '\t' { 8 } else { 1 }).sum()
+}
+
+fn wrap(out: &mut String, line: &str, columns: usize) {
+    if length(line) <= columns {
+        out.push_str(line);
+        return;
+    }
+    let bullet = line.len() - line.trim_start_matches([' ', '*']).len();
+    let indent = (bullet + 2).min(columns / 2);
+    out.push_str(&line[..bullet]);
+    let mut at = bullet;
+    let mut begun = false;
+    for word in line[bullet..].split(' ') {
+        let length = length(word);
+        if begun && at + 1 + length > columns {
+            out.push('\n');
+            out.push_str(&" ".repeat(indent));
+            at = indent;
+        } else if begun {
+            out.push(' ');
+            at += 1;
+        }
+        out.push_str(word);
+        at += length;
+        begun = true;
+    }
+}
+
+/// Returns the sequence that redraws the screen without flicker: cursor home, each line with its
+/// remainder erased, then erase below. Lines that do not fit are counted, so the top stays visible.
+/// For [`super::out::Out::paint`].
+pub fn painted(text: &str) -> String {
+    let (columns, rows) = size(stdout());
+    let text = wrapped(&visible(text), columns);
+    let lines: Vec<&str> = text.lines().collect();
+    let room = rows.saturating_sub(1);
+    let shown = if lines.len() <= room {
+        lines.len()
+    } else {
+        room.saturating_sub(1)
+    };
+    let mut out = "\x1b[H".to_owned();
+    for line in &lines[..shown] {
+        out.push_str(&format!("{line}\x1b[K\n"));
+    }
+    if shown < lines.len() {
+        let more = format!("... and {} more lines", lines.len() - shown);
+        out.push_str(&format!("{more}\x1b[K\n"));
+    }
+    out.push_str("\x1b[J");
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn truncates_before_the_last_column() {
+        assert_eq!(cut("short", 80), "short");
+        assert_eq!(cut(&"x".repeat(79), 80), "x".repeat(79));
+        let long = cut(&"ä".repeat(200), 80);
+        assert_eq!(long.chars().count(), 79);
+        assert!(long.ends_with("ä..."));
+        assert!(cut("some line", 2).len() <= 3);
+    }
+
+    #[test]
+    fn wraps_long_lines_between_words() {
+        let text = "Troubles:\n  * vip: it failed on n1 and on n2, and then nowhere was left\n";
+        let expected =
+            "Troubles:\n  * vip: it failed on n1 and on n2, and\n      then nowhere was left\n";
+        assert_eq!(wrapped(text, 40), expected);
+        assert_eq!(wrapped(text, 80), text);
+        let word = format!("  * {}\n", "x".repeat(60));
+        assert_eq!(wrapped(&word, 40), word, "a word is never broken");
+    }
+}

@@ -1,0 +1,262 @@
+//! Interactive waiting: progress is shown on one terminal line that is redrawn, and Ctrl-C only
+//! stops the wait. Committed changes stay committed, and temporary changes are reverted.
+
+use std::{
+    io::{IsTerminal, Write, stderr},
+    sync::{
+        OnceLock,
+        atomic::{AtomicU8, Ordering},
+        mpsc,
+    },
+    time::Duration,
+};
+
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::{failure::Failure, out::visible, terminal};
+use crate::{clock::Mono, terms::CrmExit};
+
+/// The exit code of a process terminated by Ctrl-C.
+const INTERRUPTED: CrmExit = CrmExit(128 + 2);
+
+/// Maximum delay before Ctrl-C is noticed.
+const STEP: Duration = Duration::from_millis(100);
+
+/// An active wait; it ends when this is dropped.
+pub struct Waiting {
+    began: Mono,
+    terminal: bool,
+    /// The current progress line.
+    shown: Option<String>,
+}
+
+impl Waiting {
+    /// Starts waiting.
+    pub fn begin() -> Self {
+        ctrl_c::to(ctrl_c::Meaning::Enough);
+        Self {
+            began: Mono::now(),
+            terminal: stderr().is_terminal(),
+            shown: None,
+        }
+    }
+
+    /// Shows the progress line if standard error is a terminal.
+    pub fn show(&mut self, what: &str) {
+        if !self.terminal {
+            return;
+        }
+        let seconds = Mono::now().since(self.began) / 1000;
+        let (columns, _) = terminal::size(stderr());
+        let line = terminal::cut(&visible(&format!("waiting {seconds} s: {what}")), columns);
+        if self.shown.as_ref() == Some(&line) {
+            return;
+        }
+        // Nothing can be reported if standard error is closed.
+        let _ = write!(stderr(), "\r{line}\x1b[K").and_then(|()| stderr().flush());
+        self.shown = Some(line);
+    }
+
+    /// Sleeps until the next poll. Fails on Ctrl-C.
+    pub fn pause(&self, pause: Duration) -> Result<(), Failure> {
+        let mut left = pause;
+        loop {
+            let now = left.min(STEP);
+            std::thread::sleep(now);
+            left -= now;
+            if ctrl_c::was_pressed() {
+                return Err(Failure::new(INTERRUPTED, "wait interrupted")
+                    .cure("actions that the cluster has started will continue: see crm status"));
+            }
+            if left.is_zero() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        if self.shown.is_some() {
+            let _ = write!(stderr(), "\r\x1b[K").and_then(|()| stderr().flush());
+        }
+        ctrl_c::to(ctrl_c::Meaning::End);
+    }
+}
+
+/// Prompts for a line of input. Returns `None` on Ctrl-C.
+pub fn answer(out: &mut dyn Write, question: &str) -> std::io::Result<Option<String>> {
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+    let (input, mut line) = (std::io::stdin(), String::new());
+    // Handle Ctrl-C before printing the prompt, since the user may press it immediately.
+    let enough = input.is_terminal().then(Waiting::begin);
+    write!(out, "{question} ")?;
+    out.flush()?;
+    if enough.is_some() {
+        let step = Timespec {
+            tv_sec: 0,
+            tv_nsec: i64::from(STEP.subsec_nanos()),
+        };
+        loop {
+            if ctrl_c::was_pressed() {
+                // End the prompt's line.
+                writeln!(stderr())?;
+                return Ok(None);
+            }
+            let mut ready = [PollFd::new(&input, PollFlags::IN)];
+            match poll(&mut ready, Some(&step)) {
+                Ok(0) | Err(rustix::io::Errno::INTR) => {}
+                Ok(_) => break,
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+    input.read_line(&mut line)?;
+    Ok(Some(line))
+}
+
+/// Marks a temporary change that must be reverted. While this exists, only repeated signals
+/// terminate the process.
+pub struct Borrowed;
+
+impl Borrowed {
+    /// Starts deferring termination.
+    pub fn begin() -> Self {
+        ctrl_c::borrowed(true);
+        Self
+    }
+}
+
+impl Drop for Borrowed {
+    fn drop(&mut self) {
+        ctrl_c::borrowed(false);
+    }
+}
+
+/// While this exists, a child process owns the terminal and handles Ctrl-C.
+pub struct Elsewhere;
+
+impl Elsewhere {
+    /// Starts ignoring Ctrl-C.
+    pub fn begin() -> Self {
+        ctrl_c::to(ctrl_c::Meaning::Nothing);
+        Self
+    }
+}
+
+impl Drop for Elsewhere {
+    fn drop(&mut self) {
+        ctrl_c::to(ctrl_c::Meaning::End);
+    }
+}
+
+/// Handling of Ctrl-C, termination and hangup signals. The handlers are installed on first use.
+mod ctrl_c {
+    use super::{AtomicU8, OnceLock, Ordering, SignalKind, Write, mpsc, signal, stderr};
+
+    /// The effect of Ctrl-C.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub(super) enum Meaning {
+        /// Exit immediately; the default.
+        End,
+        /// Stop waiting; a second Ctrl-C exits.
+        Enough,
+        /// Ignore it; a child process handles it.
+        Nothing,
+    }
+
+    static MEANING: AtomicU8 = AtomicU8::new(Meaning::End as u8);
+    /// Number of signals since the wait or temporary change began.
+    static PRESSED: AtomicU8 = AtomicU8::new(0);
+    /// Number of temporary changes awaiting revert; a multi-user process may have several.
+    static BORROWED: AtomicU8 = AtomicU8::new(0);
+    static LISTENS: OnceLock<()> = OnceLock::new();
+
+    pub(super) fn to(meaning: Meaning) {
+        LISTENS.get_or_init(listen);
+        // During a temporary change, keep the signals received between two waits.
+        if BORROWED.load(Ordering::SeqCst) == 0 {
+            PRESSED.store(0, Ordering::SeqCst);
+        }
+        MEANING.store(meaning as u8, Ordering::SeqCst);
+    }
+
+    pub(super) fn borrowed(is: bool) {
+        LISTENS.get_or_init(listen);
+        let others = match is {
+            true => BORROWED.fetch_add(1, Ordering::SeqCst),
+            false => BORROWED.fetch_sub(1, Ordering::SeqCst) - 1,
+        };
+        if others == 0 {
+            PRESSED.store(0, Ordering::SeqCst);
+        }
+    }
+
+    pub(super) fn was_pressed() -> bool {
+        PRESSED.load(Ordering::SeqCst) > 0
+    }
+
+    /// Whether the parent process set the signal to be ignored, as for background jobs. It then
+    /// stays ignored.
+    fn is_ignored(kind: SignalKind) -> bool {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+        let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+        let bit = 1 << (kind.as_raw_value() - 1);
+        mask.is_some_and(|mask| mask & bit != 0)
+    }
+
+    fn listen() {
+        let wanted = [
+            SignalKind::interrupt(),
+            SignalKind::terminate(),
+            SignalKind::hangup(),
+        ];
+        for kind in wanted.into_iter().filter(|kind| !is_ignored(*kind)) {
+            let (ready, listening) = mpsc::channel();
+            std::thread::spawn(move || listen_to(kind, ready));
+            // Also returns if the thread has already exited.
+            let _ = listening.recv();
+        }
+    }
+
+    fn listen_to(kind: SignalKind, ready: mpsc::Sender<()>) {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_io()
+            .build();
+        // Without a runtime, Ctrl-C keeps its default effect.
+        let Ok(runtime) = runtime else { return };
+        runtime.block_on(async move {
+            let Ok(mut pressed) = signal(kind) else {
+                return;
+            };
+            // The receiver is waiting for this message.
+            let _ = ready.send(());
+            while pressed.recv().await.is_some() {
+                let before = PRESSED.fetch_add(1, Ordering::SeqCst);
+                if ends(kind, before) {
+                    std::process::exit(128 + kind.as_raw_value());
+                }
+            }
+        });
+    }
+
+    /// Whether this signal terminates the process, given the number of earlier ones.
+    fn ends(kind: SignalKind, before: u8) -> bool {
+        if BORROWED.load(Ordering::SeqCst) > 0 {
+            if before == 1 {
+                let told = "\r\x1b[Kreverting the temporary change; interrupt once more to exit and \
+                     leave it in place\n";
+                // Nothing can be reported if the terminal is closed.
+                let _ = stderr().write_all(told.as_bytes());
+            }
+            return before >= 2;
+        }
+        let meaning = MEANING.load(Ordering::SeqCst);
+        if meaning == Meaning::Nothing as u8 {
+            // The child handles Ctrl-C; other signals still terminate this process.
+            return kind != SignalKind::interrupt();
+        }
+        meaning == Meaning::End as u8 || before >= 1
+    }
+}

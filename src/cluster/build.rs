@@ -1,0 +1,19 @@
+//! Compiles `proto/` with protox, so that no protoc is needed.
+
+const PROTO: &str = "../../proto";
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    println!("cargo:rerun-if-changed={PROTO}");
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(PROTO)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|end| end == "proto") {
+            files.push(path);
+        }
+    }
+    files.sort();
+    tonic_prost_build::configure()
+        .bytes(".systole.v1.Frame.data")
+        .compile_fds(protox::compile(files, [PROTO])?)?;
+    Ok(())
+}

@@ -1,0 +1,159 @@
+//! Async driver for the coordinator. The policy engine runs on its own thread; all other effects
+//! are sent to the daemon, which talks to the nodes.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+
+use super::machine::{Machine, Settings};
+use super::types::{Effect, Event, Picture};
+use crate::cib::Cib;
+use crate::clock::{Mono, wall_s};
+use crate::counts;
+use crate::graph::Graph;
+
+/// Runs the policy engine: takes a CIB and the previous transition number, and returns a graph.
+pub type Planner = Arc<dyn Fn(&Cib, i64) -> Graph + Send + Sync>;
+
+/// The daemon's handle to the coordinator.
+#[derive(Clone)]
+pub struct Handle {
+    events: mpsc::UnboundedSender<Event>,
+    picture: Arc<Mutex<Picture>>,
+    progress: Arc<Progress>,
+}
+
+/// Counters that let a supervisor distinguish a hang from idleness.
+#[derive(Default)]
+struct Progress {
+    steps: AtomicU64,
+    /// The request that the policy engine is working on; 0 if none.
+    planning: AtomicU64,
+}
+
+/// Stack size of the planner thread: the policy engine recurses along colocation chains. Only
+/// touched pages use memory.
+const PLANNER_STACK: usize = 16 << 20;
+
+impl Handle {
+    /// Sends an event to the coordinator. The queue length is bounded by the coordinator's own
+    /// requests and by the cluster's writes.
+    pub fn tell(&self, event: Event) {
+        // If the coordinator has exited, the daemon is shutting down too.
+        let _ = self.events.send(event);
+    }
+
+    /// How many events the coordinator has handled.
+    #[doc(hidden)]
+    pub fn steps(&self) -> u64 {
+        self.progress.steps.load(Ordering::Relaxed)
+    }
+
+    /// The number of the plan that is being computed.
+    #[doc(hidden)]
+    pub fn planning(&self) -> Option<u64> {
+        Some(self.progress.planning.load(Ordering::Relaxed)).filter(|plan| *plan != 0)
+    }
+
+    /// Returns the coordinator's status.
+    pub fn picture(&self) -> Picture {
+        self.picture.lock().expect("no panic while held").clone()
+    }
+}
+
+/// Starts the driver. Effects arrive on the returned channel.
+pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedReceiver<Effect>) {
+    let (events, mut events_in) = mpsc::unbounded_channel();
+    let (effects_out, effects) = mpsc::unbounded_channel();
+    let picture = Arc::new(Mutex::new(Picture::default()));
+    let handle = Handle {
+        events: events.clone(),
+        picture: Arc::clone(&picture),
+        progress: Arc::default(),
+    };
+    let progress = Arc::clone(&handle.progress);
+    let plans = start_planner(planner, events, Arc::clone(&progress));
+    tokio::spawn(async move {
+        let mut machine = Machine::new(settings);
+        let mut effects = Vec::new();
+        loop {
+            let wake = machine.wake_at(Mono::now());
+            let event = tokio::select! {
+                biased;
+                event = events_in.recv() => match event {
+                    Some(event) => event,
+                    None => return,
+                },
+                () = until(wake) => Event::Tick,
+            };
+            machine.step(Mono::now(), wall_s(), event, &mut effects);
+            for effect in effects.drain(..) {
+                if let Effect::Walked { result, took_ms } = &effect {
+                    counts::TRANSITIONS.add([result]);
+                    counts::TRANSITION_TIME.took(Duration::from_millis(*took_ms));
+                }
+                if let Effect::Plan {
+                    plan,
+                    cib,
+                    transition,
+                } = effect
+                {
+                    if plans.send((plan, cib, transition)).is_err() {
+                        return;
+                    }
+                } else if effects_out.send(effect).is_err() {
+                    return;
+                }
+            }
+            *picture.lock().expect("no panic while held") = machine.picture();
+            progress.steps.fetch_add(1, Ordering::Relaxed);
+        }
+    });
+    (handle, effects)
+}
+
+/// Starts the policy engine's own thread, because tokio's blocking pool may be waiting for a hung
+/// disk. The queue holds at most one request per change of authority.
+fn start_planner(
+    planner: Planner,
+    events: mpsc::UnboundedSender<Event>,
+    progress: Arc<Progress>,
+) -> std::sync::mpsc::Sender<(u64, Cib, i64)> {
+    let (plans, requests) = std::sync::mpsc::channel::<(u64, Cib, i64)>();
+    let thread = std::thread::Builder::new().name("policy".into());
+    let spawned = thread.stack_size(PLANNER_STACK).spawn(move || {
+        for (plan, cib, transition) in requests {
+            progress.planning.store(plan, Ordering::Relaxed);
+            let event = match catch_unwind(AssertUnwindSafe(|| planner(&cib, transition))) {
+                Ok(graph) => Event::Planned {
+                    plan,
+                    graph: Box::new(graph),
+                },
+                Err(panic) => {
+                    let text = panic.downcast_ref::<String>().map(String::as_str);
+                    let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+                    let why = text.unwrap_or("no message").to_owned();
+                    tracing::error!("the policy engine panicked, so nothing is scheduled: {why}");
+                    Event::PlanFailed { plan, why }
+                }
+            };
+            progress.planning.store(0, Ordering::Relaxed);
+            let _ = events.send(event);
+        }
+    });
+    if let Err(e) = spawned {
+        // The first plan request then terminates the coordinator, and with it the daemon.
+        tracing::error!("failed to start the policy engine thread: {e}");
+    }
+    plans
+}
+
+async fn until(at: Option<Mono>) {
+    match at {
+        Some(at) => tokio::time::sleep(at.wait_from(Mono::now())).await,
+        None => std::future::pending().await,
+    }
+}

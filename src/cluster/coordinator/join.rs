@@ -1,0 +1,395 @@
+//! Node membership: derives each `node_state` from the failure detector's view of the node. The two
+//! are compared on every step, so a lost write, a new coordinator and a flapping node are handled
+//! alike.
+//!
+//! ```text
+//!   peer state                fencing on            fencing off
+//!   Alive, new incarnation    joins, history reset  the same
+//!   Alive, same incarnation   rejoins               the same
+//!   Suspect                   wait                  wait
+//!   Silent                    lost: policy fences   wait
+//!   Expired                   lost                  lost: it stopped its resources (proof: lease),
+//!                                                   or was reset (proof: watchdog)
+//! ```
+//!
+//! A node's lease-expiry policy is the one it reported when the lease was granted, not the one in
+//! the current CIB, because a frozen node does not read the CIB. It is stored in the `node_state`
+//! for the next leader.
+
+use crate::cib::config::members::{self, LeftOut};
+use crate::cib::status::attribute;
+use crate::cib::status::node_state::{CONNECTION, PROBE_ALL, Place};
+use crate::cib::{Cib, Command};
+use crate::graph::Action;
+use crate::seeded::{Bug, seeded};
+use crate::terms::{Disks, NodeId, NodeName, Pledge};
+use crate::xml::Element;
+
+use super::minority;
+use super::types::Peer;
+
+/// The desired membership state of a node's `node_state`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wanted {
+    /// Online, with this incarnation.
+    Here(u64),
+    /// Offline.
+    Gone,
+    /// The state is uncertain: leave the entry unchanged.
+    Undecided,
+}
+
+/// How the loss of a node is proven in this cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Proof {
+    /// The policy engine schedules fencing.
+    Fencing,
+    /// The node stops its resources when its lease expires.
+    Lease,
+    /// No proof: the node keeps running without quorum (`ignore`, `freeze`) and cannot be reset.
+    Nothing,
+}
+
+/// The proof and the fencing delegate recorded when a node's own watchdog reset it.
+pub(super) const WATCHDOG: &str = "watchdog";
+
+/// The fencing delegate recorded when an operator confirmed the loss.
+pub(crate) const OPERATOR: &str = "a human";
+
+/// Returns how node loss is proven under the given cluster options.
+pub(super) fn proof(fencing_enabled: bool, no_quorum_policy: &str) -> Proof {
+    if fencing_enabled {
+        return Proof::Fencing;
+    }
+    match no_quorum_policy {
+        "ignore" | "freeze" => Proof::Nothing,
+        _ => Proof::Lease,
+    }
+}
+
+/// Returns the lease-expiry policy recorded in a `node_state`.
+pub(super) fn pledged(state: &Element) -> Option<Pledge> {
+    Some(Pledge {
+        lets_go: state.get("lets-go")? != "false",
+        watchdog_ms: state.get("watchdog-ms")?.parse().ok()?,
+        disks: obeyed(state).map_or(Disks::NONE, |(_, disks)| disks),
+    })
+}
+
+/// Whether a node stops its resources when its lease expires. A node that has shut down has
+/// dismissed its guard.
+pub(super) fn is_bound_by_lease(state: &Element) -> bool {
+    state.get("lets-go") != Some("false") && state.get("expected") != Some("down")
+}
+
+/// Whether the node has been unfenced since it joined: its fence devices cut off storage, not power.
+pub(super) fn is_unfenced(state: &Element) -> bool {
+    let attributes = state.child("transient_attributes").into_iter();
+    attributes
+        .flat_map(Element::descendants)
+        .any(|pair| pair.get("name") == Some("#node-unfenced") && pair.get("value") != Some("0"))
+}
+
+/// Name of the attribute that lists the shared disks on which a node watches its SBD slot.
+const DISKS: &str = "sbd-disks";
+
+/// Returns a node's incarnation and the shared disks on which that incarnation watches its SBD
+/// slot. Disks recorded for an earlier incarnation are ignored, because a leader of an older
+/// release does not update the attribute.
+pub fn obeyed(state: &Element) -> Option<(u64, Disks)> {
+    let life = state.get("incarnation")?;
+    let (of, disks) = state
+        .get(DISKS)
+        .unwrap_or_default()
+        .split_once(':')
+        .unwrap_or_default();
+    let disks = match of == life {
+        true => disks.parse().ok()?,
+        false => Disks::NONE,
+    };
+    Some((life.parse().ok()?, disks))
+}
+
+/// Returns how the loss of one node is proven. A lease proves nothing if the node did not promise
+/// to stop its resources.
+pub(super) fn proof_of(proof: Proof, pledge: Option<Pledge>) -> Proof {
+    match proof {
+        Proof::Lease if pledge.is_some_and(|pledge| !pledge.lets_go) => Proof::Nothing,
+        proof => proof,
+    }
+}
+
+/// Returns the desired membership state of a peer.
+pub(super) fn wanted(peer: Peer, state: Option<&Element>, proof: Proof, late: bool) -> Wanted {
+    let left_cleanly = state.is_none_or(|s| s.get("expected") == Some("down"));
+    match peer {
+        Peer::Alive { incarnation } => {
+            let dead = state.and_then(|s| s.get("fenced-incarnation"));
+            // This incarnation has been fenced; these are delayed heartbeats.
+            if dead == Some(incarnation.to_string().as_str()) && !seeded(Bug::CondemnForgotten) {
+                Wanted::Undecided
+            } else {
+                Wanted::Here(incarnation)
+            }
+        }
+        Peer::Suspect { .. } | Peer::Silent { .. } | Peer::Expired if left_cleanly => Wanted::Gone,
+        Peer::Suspect { .. } => Wanted::Undecided,
+        Peer::Silent { heard } if heard || late => match proof {
+            Proof::Fencing => Wanted::Gone,
+            Proof::Lease | Proof::Nothing => Wanted::Undecided,
+        },
+        Peer::Silent { .. } => Wanted::Undecided,
+        Peer::Expired => match proof {
+            Proof::Fencing | Proof::Lease => Wanted::Gone,
+            Proof::Nothing => Wanted::Undecided,
+        },
+    }
+}
+
+/// Whether the `node_state` already matches the desired state.
+pub(super) fn is_so(wanted: Wanted, state: Option<&Element>, pledge: Option<Pledge>) -> bool {
+    let here = |s: &Element| {
+        ["in_ccm", "crmd"]
+            .iter()
+            .all(|a| s.get(a).is_some_and(is_set))
+            && s.get("join") == Some("member")
+    };
+    match wanted {
+        Wanted::Undecided => true,
+        Wanted::Here(incarnation) => state.is_some_and(|s| {
+            here(s)
+                && s.get("incarnation") == Some(incarnation.to_string().as_str())
+                && (s.get("expected") != Some("down") || asks_to_leave(s))
+                && (pledge.is_none() || pledge == pledged(s))
+        }),
+        Wanted::Gone => state.is_none_or(|s| {
+            !s.get("in_ccm").is_some_and(is_set) && !s.get("crmd").is_some_and(is_set)
+        }),
+    }
+}
+
+/// Whether this incarnation has requested a shutdown. The shutdown order for the previous
+/// incarnation may be recorded after this one has joined.
+pub(super) fn asks_to_leave(state: &Element) -> bool {
+    let transient = state.children_named("transient_attributes");
+    let sets = transient.flat_map(|all| all.children_named("instance_attributes"));
+    let mut pairs = sets.flat_map(|set| set.children_named("nvpair"));
+    pairs.any(|pair| pair.get("name") == Some("shutdown") && pair.get("value") != Some("0"))
+}
+
+/// Accepts both formats: a timestamp or 0, and `true`/`online` or their opposites.
+/// // rules/cluster §8.3
+fn is_set(value: &str) -> bool {
+    matches!(value, "true" | "online") || value.parse::<i64>().is_ok_and(|n| n > 0)
+}
+
+/// Returns the commands that bring the `node_state` to the desired state.
+pub(super) fn write(
+    cib: &Cib,
+    id: NodeId,
+    name: &NodeName,
+    wanted: Wanted,
+    (pledge, proven): (Option<Pledge>, Option<&str>),
+    keeps_attributes: bool,
+    now_s: i64,
+) -> Option<Vec<Command>> {
+    let mut state = Element::new("node_state")
+        .with("id", id.to_string())
+        .with("uname", name.as_str())
+        .with("crm-debug-origin", "coordinator");
+    let mut commands = Vec::new();
+    match wanted {
+        Wanted::Undecided => return None,
+        Wanted::Gone => {
+            minority::gone(&mut state);
+            if let Some(proven) = proven {
+                state.set("proof", proven);
+            }
+        }
+        Wanted::Here(incarnation) => {
+            let now = now_s.to_string();
+            if !is_so(wanted, state_of(cib, id), None) {
+                for (name, value) in [
+                    ("in_ccm", now.as_str()),
+                    ("crmd", now.as_str()),
+                    ("join", "member"),
+                    ("expected", "member"),
+                    ("incarnation", &incarnation.to_string()),
+                ] {
+                    state.set(name, value);
+                }
+            }
+            if let Some(pledge) = pledge {
+                state.set("lets-go", &pledge.lets_go.to_string());
+                state.set("watchdog-ms", &pledge.watchdog_ms.to_string());
+                let is_known = state_of(cib, id).is_some_and(|s| s.get(DISKS).is_some());
+                if is_known || !pledge.disks.is_empty() {
+                    state.set(DISKS, &format!("{incarnation}:{}", pledge.disks));
+                }
+            }
+            let known = state_of(cib, id).and_then(|s| s.get("incarnation"));
+            if known != Some(incarnation.to_string().as_str()) && !seeded(Bug::KeepOldHistory) {
+                // New daemon incarnation: the node must be probed again, even if startup probes are
+                // disabled, and also after fencing, which may have been a manual confirmation.
+                let id = id.to_string();
+                commands.push(forget_part(&id, "lrm"));
+                if !keeps_attributes {
+                    commands.push(forget_part(&id, "transient_attributes"));
+                }
+                if known.is_some() {
+                    state.set(PROBE_ALL, "true");
+                }
+            }
+        }
+    }
+    commands.push(Command::modify("status", state).or_create());
+    Some(commands)
+}
+
+/// Returns the `node_state` write for a member whose daemon has never run. It is recorded as
+/// cleanly shut down.
+pub(super) fn never_up(id: NodeId, name: &NodeName) -> Command {
+    let mut state = Element::new("node_state")
+        .with("id", id.to_string())
+        .with("uname", name.as_str())
+        .with("crm-debug-origin", "coordinator")
+        .with("expected", "down");
+    minority::gone(&mut state);
+    Command::modify("status", state).or_create()
+}
+
+/// Returns the write that makes a member visible to the policy engine, or `None` if `<nodes>`
+/// already does. Conflicts with the elements of other nodes are left to the operator.
+pub(super) fn node_entry(nodes: Option<&Element>, id: NodeId, name: &NodeName) -> Option<Command> {
+    let id = id.to_string();
+    let node = Element::new("node")
+        .with("id", &id)
+        .with("uname", name.as_str());
+    let node = match members::left_out(nodes, &id, name.as_str())? {
+        LeftOut::Missing | LeftOut::Renamed(_) => node,
+        LeftOut::Type(_) => node.with("type", "member"),
+        LeftOut::Behind(..) | LeftOut::Twice(_) => return None,
+    };
+    Some(Command::modify("nodes", node).or_create())
+}
+
+/// Whether the `node_state` records that the node's latest incarnation was fenced.
+pub(super) fn is_known_dead(state: &Element) -> bool {
+    let last = state.get("incarnation");
+    last.is_some()
+        && last == state.get("fenced-incarnation")
+        && state.get("expected") == Some("down")
+}
+
+/// Returns the commands that record a node as fenced, and the fenced incarnation as its latest.
+/// // rules/cluster §12.1
+pub(super) fn fenced(id: &str, name: &NodeName, life: Option<u64>, by: &str) -> Vec<Command> {
+    let mut state = Element::new("node_state")
+        .with("id", id)
+        .with("uname", name.as_str())
+        .with("crm-debug-origin", "fencing")
+        .with("expected", "down")
+        .with("proof", by);
+    minority::gone(&mut state);
+    if let Some(life) = life {
+        state.set("incarnation", &life.to_string());
+        state.set("fenced-incarnation", &life.to_string());
+    }
+    let mut commands: Vec<Command> = forget(id).collect();
+    if seeded(Bug::FencedKeepsHistory) {
+        commands.clear();
+    }
+    commands.push(Command::modify("status", state).or_create());
+    commands
+}
+
+/// Returns the commands that record when a node was unfenced and by which devices. The attributes
+/// last until the node leaves. // rules/cluster §12.1
+pub(super) fn unfenced(action: &Action, remote: bool, now_s: i64) -> Vec<Command> {
+    let Some(node) = &action.node else {
+        return Vec::new();
+    };
+    let place = Place {
+        remote,
+        ..Place::new(&node.uuid, node.name.clone())
+    };
+    let since = Some(now_s.to_string());
+    let digests = |name| action.meta(name).map(str::to_owned);
+    let known = [
+        ("#node-unfenced", since),
+        ("#digests-all", digests("digests_all")),
+        ("#digests-secure", digests("digests_secure")),
+    ];
+    let known = known
+        .iter()
+        .filter_map(|(name, value)| Some((name, value.as_deref()?)));
+    known
+        .map(|(name, value)| attribute::set(&place, None, name, Some(value)))
+        .collect()
+}
+
+/// Like [`fenced`], for a remote node. It has no membership to end, but the policy engine checks
+/// this marker. Writes still pending on its connection host predate the fencing and must not be
+/// applied after it. // rules/input §18.1; ARCHITECTURE.md, promise 4
+pub(super) fn remote_fenced(name: &NodeName, by: &str, now_s: i64) -> Vec<Command> {
+    let state = remote_down(name)
+        .with("node_fenced", now_s.to_string())
+        .with("proof", by);
+    let mut commands = forgotten(name, state);
+    commands.push(super::ownership::release_all(name.as_str()));
+    commands
+}
+
+/// Returns the commands that mark a guest node as down. Stopping its container counts as fencing in
+/// the graph, with no action to execute. Its resources must not appear active while the container
+/// stays stopped.
+pub(super) fn guest_gone(name: &NodeName) -> Vec<Command> {
+    forgotten(name, remote_down(name))
+}
+
+fn remote_down(name: &NodeName) -> Element {
+    Element::new("node_state")
+        .with("id", name.as_str())
+        .with("uname", name.as_str())
+        .with("remote_node", "true")
+        .with("crm-debug-origin", "fencing")
+        .with("in_ccm", "0")
+        .with("join", "down")
+        .with("expected", "down")
+        .with(CONNECTION, "")
+}
+
+fn forgotten(name: &NodeName, state: Element) -> Vec<Command> {
+    let mut commands: Vec<Command> = forget(name.as_str()).collect();
+    commands.push(Command::modify("status", state).or_create());
+    commands
+}
+
+/// Whether a remote or guest node with this name has ever been connected.
+pub(super) fn is_remote(cib: &Cib, name: &NodeName) -> bool {
+    state_by_id(cib, name.as_str()).is_some_and(|state| state.get("remote_node") == Some("true"))
+}
+
+/// Removes a node's resource history and transient attributes. Both elements carry the node's id,
+/// so targeting the `status` section is enough and avoids searching the whole document.
+fn forget(id: &str) -> impl Iterator<Item = Command> {
+    ["lrm", "transient_attributes"]
+        .into_iter()
+        .map(move |part| forget_part(id, part))
+}
+
+fn forget_part(id: &str, part: &str) -> Command {
+    Command::delete("status", Element::new(part).with("id", id))
+}
+
+/// Returns a node's `node_state` element.
+#[doc(hidden)]
+pub fn state_of(cib: &Cib, id: NodeId) -> Option<&Element> {
+    state_by_id(cib, &id.to_string())
+}
+
+pub(super) fn state_by_id<'a>(cib: &'a Cib, id: &str) -> Option<&'a Element> {
+    cib.status()?
+        .children()
+        .find(|e| e.tag() == "node_state" && e.id() == Some(id))
+}

@@ -1,0 +1,649 @@
+//! The coordinator state machine. It runs one transition at a time: plan, execute, and replan after
+//! a change. Every event ends in [`Machine::drive`], which re-evaluates the whole state and emits
+//! the effects that are due.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::abort::{Abort, Completion};
+use super::cib_diff::{self, Entry, Seen};
+use super::join::{self, Proof, Wanted};
+use super::remote;
+use super::types::{Authority, Deed, Effect, Event, Lost, Order, Peer, Picture, Startup, WriteId};
+use super::walk::{Limits, Walk};
+use crate::cib::config::options;
+use crate::cib::{Cib, Command};
+use crate::clock::Mono;
+use crate::graph::{Action, ActionId, ActionKind, Graph, Task};
+use crate::seeded::{Bug, seeded};
+use crate::terms::{
+    FenceAction, NodeId, NodeName, OpKey, Pledge, RscId, Term, TransitionKey, Verb,
+};
+
+mod backoff;
+mod dispatch;
+mod failure;
+mod foreign_operations;
+mod invariants;
+mod membership;
+mod ownership_check;
+mod release;
+mod results;
+mod startup;
+
+use backoff::{Asked, Repeats};
+use ownership_check::Gate;
+#[doc(hidden)]
+pub use startup::BOOT;
+
+/// Delay before replanning after a policy engine panic, so that another node can take over.
+const PLAN_RETRY_MS: u64 = 5_000;
+
+/// Static settings of the state machine.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// This node.
+    pub me: NodeId,
+    /// 128 random bits from which this coordinator's transition UUIDs are derived.
+    pub seed: u128,
+    /// Maximum number of concurrent actions per node. Pacemaker's default is twice the core count.
+    pub actions_per_node: usize,
+    /// Grace period after a cold start for nodes that have not been seen yet, in milliseconds.
+    pub startup_grace_ms: u64,
+}
+
+/// The coordinator of one node. It is idle while it has no authority.
+#[derive(Debug)]
+pub struct Machine {
+    settings: Settings,
+    started: Option<Mono>,
+    authority: Authority,
+    uuid: String,
+    reigns: u32,
+    cib: Cib,
+    members: BTreeMap<NodeId, NodeName>,
+    peers: BTreeMap<NodeId, Peer>,
+    /// The latest incarnation seen of each node, which may not be in the CIB yet.
+    lives: BTreeMap<NodeId, u64>,
+    /// The fenced incarnation of each node, which may not be in the CIB yet.
+    ended: BTreeMap<NodeId, u64>,
+    /// The lease-expiry policy that each node reported.
+    pledges: BTreeMap<NodeId, Pledge>,
+    state: State,
+    /// The reason for a pending policy engine run, if any.
+    want_plan: Option<Asked>,
+    /// The reason for the last policy engine run.
+    asked_because: Asked,
+    repeats: Repeats,
+    next_plan: u64,
+    next_transition: i64,
+    next_write: u64,
+    writes: BTreeMap<WriteId, Purpose>,
+    recheck_at: Option<Mono>,
+    /// End of the `transition-delay` period during which further changes are batched.
+    gathers_until: Option<Mono>,
+    /// Failed fencing attempts per node since the last success. // rules/cluster §12.1
+    fencing_failures: BTreeMap<NodeName, u32>,
+    /// Pending operations that another coordinator ordered, as (node, resource).
+    foreign: BTreeSet<(String, String)>,
+    /// This coordinator's commands, by node and resource, that were abandoned when the node became
+    /// unresponsive.
+    given_up: BTreeMap<(String, String), (OpKey, TransitionKey)>,
+    /// Whether all members maintain the ownership record.
+    checks_ownership: bool,
+    /// Whether the last transition ended with actions that the ownership record blocks.
+    is_blocked: bool,
+    /// Owners, by node and resource, that were probed again because they blocked an action.
+    probed_again: BTreeSet<(String, String)>,
+    /// Addresses that were released from suspected nodes.
+    evicted: BTreeSet<(NodeId, String)>,
+    /// How each node's incarnation began.
+    startups: BTreeMap<NodeId, Startup>,
+    /// Nodes whose entry in `startups` belongs to an incarnation that `peers` does not name yet.
+    announced: BTreeSet<NodeId>,
+    /// Leadership was offered to another node so that it can fence this one.
+    offered_handover: bool,
+    plan_failure: Option<String>,
+    /// From then on another failure to plan hands leadership over.
+    hand_over_after: Option<Mono>,
+    now_s: i64,
+}
+
+#[derive(Debug)]
+enum State {
+    Idle,
+    Planning(u64),
+    Walking(Box<Transition>),
+}
+
+#[derive(Debug)]
+struct Transition {
+    number: i64,
+    began: Mono,
+    walk: Walk,
+    abort: Option<Abort>,
+    /// This node's own shutdown, deferred until all other actions are done.
+    leave_last: Option<TransitionKey>,
+    /// Nodes that are taken down by actions of this graph that have already started.
+    downed: Vec<String>,
+    /// The incarnation that each started fencing action targets.
+    shots: BTreeMap<ActionId, Shot>,
+}
+
+/// The incarnation that a fencing action targets. Fencing ends every incarnation seen before it was
+/// requested, so a node that restarted and became unresponsive before its new incarnation was
+/// recorded is fenced only once.
+#[derive(Debug, Clone, Copy, Default)]
+struct Shot {
+    /// The latest incarnation seen.
+    life: Option<u64>,
+    /// The incarnation recorded in the `node_state`.
+    entry: Option<u64>,
+}
+
+/// The purpose of a CIB write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Purpose {
+    /// Updates a `node_state` to match the failure detector.
+    Membership(NodeId),
+    /// Removes a node's expired ownership entries.
+    Release(NodeId),
+    /// Completes an action of the graph once committed.
+    Confirms(ActionId, i64),
+    /// Updates the `have-watchdog` option.
+    Watchdog,
+    /// Records the DC and that the cluster has quorum.
+    Quorum,
+    /// Only the next plan waits for this write.
+    Other,
+}
+
+impl Machine {
+    /// Creates a coordinator without authority.
+    pub fn new(settings: Settings) -> Self {
+        Self {
+            settings,
+            started: None,
+            authority: Authority::None,
+            uuid: String::new(),
+            reigns: 0,
+            cib: Cib::empty(),
+            members: BTreeMap::new(),
+            peers: BTreeMap::new(),
+            lives: BTreeMap::new(),
+            ended: BTreeMap::new(),
+            pledges: BTreeMap::new(),
+            state: State::Idle,
+            want_plan: None,
+            asked_because: Asked::News,
+            repeats: Repeats::default(),
+            next_plan: 1,
+            next_transition: 0,
+            next_write: 1,
+            writes: BTreeMap::new(),
+            recheck_at: None,
+            gathers_until: None,
+            fencing_failures: BTreeMap::new(),
+            foreign: BTreeSet::new(),
+            given_up: BTreeMap::new(),
+            checks_ownership: false,
+            is_blocked: false,
+            probed_again: BTreeSet::new(),
+            evicted: BTreeSet::new(),
+            startups: BTreeMap::new(),
+            announced: BTreeSet::new(),
+            offered_handover: false,
+            plan_failure: None,
+            hand_over_after: None,
+            now_s: 0,
+        }
+    }
+
+    /// Handles one event and appends the resulting effects to `effects`. `now_s` is wall-clock
+    /// time, used only in the CIB.
+    pub fn step(&mut self, now: Mono, now_s: i64, event: Event, effects: &mut Vec<Effect>) {
+        self.started.get_or_insert(now);
+        self.now_s = now_s;
+        let earlier_effects = effects.len();
+        match event {
+            Event::Authority(authority, cib) => self.on_authority(authority, cib, effects),
+            Event::Members(members) => {
+                let known = std::mem::replace(&mut self.members, members.into_iter().collect());
+                self.peers.retain(|id, _| self.members.contains_key(id));
+                self.lives.retain(|id, _| self.members.contains_key(id));
+                self.ended.retain(|id, _| self.members.contains_key(id));
+                self.ensure_nodes(effects);
+                self.welcome(&known, effects);
+            }
+            Event::Peer(id, peer) => {
+                self.announced.remove(&id);
+                self.on_peer(id, peer, effects);
+            }
+            Event::Pledged(id, pledge) => drop(self.pledges.insert(id, pledge)),
+            Event::OwnershipKept => self.checks_ownership = true,
+            Event::Started(id, startup) => {
+                if self
+                    .startups
+                    .insert(id, startup)
+                    .is_some_and(|known| known != startup)
+                {
+                    self.announced.insert(id);
+                }
+            }
+            Event::Lapsed(id, lapse) => self.on_lapse(id, lapse, effects),
+            Event::PlanFailed { plan, why } => self.on_plan_failed(now, plan, why, effects),
+            Event::CibChanged { before, after } => self.on_cib(&before, after, effects),
+            Event::Planned { plan, graph } => self.on_planned(now, plan, *graph, effects),
+            Event::Written { id, result } => self.on_written(id, result, effects),
+            Event::Fenced { key, result } => self.on_fenced(now, &key, result, effects),
+            Event::FencedOutside { target, by } => self.on_fenced_outside(&target, &by, effects),
+            Event::Done(key) => {
+                if let Some(id) = self.ours(&key) {
+                    self.confirm(id);
+                }
+            }
+            Event::NotDone { key, why } => self.on_not_done(&key, &why, effects),
+            Event::Missed => self.on_missed(effects),
+            Event::Tick => {}
+        }
+        self.drive(now, effects);
+        self.assert_invariants(&effects[earlier_effects..]);
+    }
+
+    /// Returns the deadline for the next [`Event::Tick`].
+    pub fn wake_at(&self, now: Mono) -> Option<Mono> {
+        if self.authority == Authority::None {
+            return None;
+        }
+        let deadline = match &self.state {
+            State::Walking(t) => t.walk.next_deadline(),
+            _ => None,
+        };
+        let late = self
+            .grace_ends()
+            .filter(|end| *end > now && self.someone_is_late());
+        let gathers = self.gathers_until.filter(|end| *end > now);
+        [deadline, self.recheck_at, gathers, late]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Returns the coordinator's status.
+    pub fn picture(&self) -> Picture {
+        let in_flight = match &self.state {
+            State::Walking(t) => t.walk.in_flight().map(Action::told).collect(),
+            _ => Vec::new(),
+        };
+        Picture {
+            busy: !matches!(self.state, State::Idle) || self.want_plan.is_some(),
+            transition: self.next_transition,
+            recheck_at: self.recheck_at,
+            in_flight,
+            in_vain: self.repeats.in_vain().to_vec(),
+            plan_failure: self.plan_failure.clone(),
+        }
+    }
+
+    fn term(&self) -> Term {
+        match self.authority {
+            Authority::None => Term(0),
+            Authority::Leader(term) | Authority::Alone(term) => term,
+        }
+    }
+
+    fn on_authority(&mut self, authority: Authority, cib: Cib, effects: &mut Vec<Effect>) {
+        self.cib = cib;
+        effects.push(Effect::Heard);
+        if authority == self.authority {
+            return;
+        }
+        // Nothing carries over from the previous authority: the new one starts from the CIB alone.
+        self.authority = authority;
+        self.reigns += 1;
+        self.uuid = uuid_of(self.settings.seed, self.reigns);
+        self.state = State::Idle;
+        self.writes.clear();
+        self.want_plan = None;
+        self.recheck_at = None;
+        self.gathers_until = None;
+        self.fencing_failures.clear();
+        self.repeats.end();
+        self.given_up.clear();
+        self.find_foreign();
+        // The failure detector reports all peers again under the new authority. A lease that
+        // expired long ago proves nothing about the current one.
+        self.peers.clear();
+        self.lives.clear();
+        self.ended.clear();
+        self.pledges.clear();
+        self.startups.clear();
+        self.announced.clear();
+        self.evicted.clear();
+        self.probed_again.clear();
+        self.offered_handover = false;
+        (self.plan_failure, self.hand_over_after) = (None, None);
+        match authority {
+            Authority::None => {}
+            Authority::Leader(term) => {
+                effects.push(Effect::Say(format!("this node became DC in term {term}")));
+                self.lead(effects);
+                self.want(Asked::News);
+            }
+            Authority::Alone(_) => {
+                effects.push(Effect::Say(
+                    "quorum lost: applying no-quorum-policy locally".into(),
+                ));
+                self.want(Asked::News);
+            }
+        }
+    }
+
+    /// Requests a plan. Of several reasons, the most significant is kept.
+    fn want(&mut self, why: Asked) {
+        self.want_plan = self.want_plan.max(Some(why));
+    }
+
+    /// Aborts the current transition, if any. The abort's completion decides whether the policy
+    /// engine runs again.
+    fn abort(&mut self, abort: Abort, detail: &str, effects: &mut Vec<Effect>) {
+        let restart = abort.completion == Completion::Restart;
+        match &mut self.state {
+            State::Walking(_) if seeded(Bug::NoAbort) => {}
+            State::Walking(t) => {
+                if t.abort.is_none() {
+                    effects.push(Effect::Say(format!(
+                        "transition {} aborted: {}{}{detail}",
+                        t.number,
+                        abort.text,
+                        if detail.is_empty() { "" } else { ": " },
+                    )));
+                }
+                match &mut t.abort {
+                    Some(already) => already.join(abort),
+                    none => *none = Some(abort),
+                }
+            }
+            State::Idle | State::Planning(_) if restart => self.want(Asked::News),
+            State::Idle | State::Planning(_) => {}
+        }
+    }
+
+    /// Performs all work that is currently possible.
+    fn drive(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+        if self.authority == Authority::None {
+            return;
+        }
+        self.ensure_quorum(effects);
+        self.review_members(now, effects);
+        self.ensure_watchdog_option(effects);
+        self.expire(now, effects);
+        self.confirm_cancelled();
+        self.walk(now, effects);
+        if matches!(self.state, State::Idle) && self.recheck_at.is_some_and(|at| at <= now) {
+            self.recheck_at = None;
+            self.want(Asked::TimePassed);
+        }
+        if matches!(self.state, State::Idle)
+            && self.may_plan(now)
+            && self.has_gathered(now)
+            && let Some(why) = self.want_plan.take()
+        {
+            let plan = self.next_plan;
+            self.next_plan += 1;
+            self.asked_because = why;
+            self.state = State::Planning(plan);
+            let (cib, transition) = (self.planning_input(), self.next_transition);
+            effects.push(Effect::Plan {
+                plan,
+                cib,
+                transition,
+            });
+        }
+    }
+
+    /// The policy engine does not run while writes to its input are pending. // rules/cluster §9.1
+    fn may_plan(&self, now: Mono) -> bool {
+        match self.authority {
+            Authority::None => false,
+            Authority::Alone(_) => true,
+            Authority::Leader(_) => self.writes.is_empty() && self.everyone_is_judged(now),
+        }
+    }
+
+    /// Whether `transition-delay` has elapsed since the first change. A node without quorum does
+    /// not wait.
+    fn has_gathered(&mut self, now: Mono) -> bool {
+        let delays = matches!(self.authority, Authority::Leader(_));
+        let news = delays && self.want_plan == Some(Asked::News);
+        let delay_ms = options::duration_ms(&self.cib, "transition-delay").filter(|_| news);
+        let over = delay_ms.is_none_or(|ms| {
+            let until = *self.gathers_until.get_or_insert(now.plus(ms));
+            until <= now
+        });
+        if over {
+            self.gathers_until = None;
+        }
+        over
+    }
+
+    /// Handles a policy engine panic. The same input may panic on every node, but it may also have
+    /// changed by the next attempt.
+    fn on_plan_failed(&mut self, now: Mono, plan: u64, why: String, effects: &mut Vec<Effect>) {
+        if !matches!(self.state, State::Planning(p) if p == plan) {
+            return;
+        }
+        self.state = State::Idle;
+        self.recheck_at = Some(now.plus(PLAN_RETRY_MS));
+        // The first failure may be due to this node's cache, which the planner has dropped by now.
+        match self.plan_failure.replace(why) {
+            None => self.want(Asked::News),
+            Some(_) => self.hand_over_after = self.hand_over_after.or(self.recheck_at),
+        }
+        if self.hand_over_after.take_if(|at| *at <= now).is_some() {
+            effects.push(Effect::HandOver);
+        }
+    }
+
+    fn on_planned(&mut self, now: Mono, plan: u64, graph: Graph, effects: &mut Vec<Effect>) {
+        if !matches!(self.state, State::Planning(p) if p == plan) {
+            return; // Requested under a previous authority.
+        }
+        self.state = State::Idle;
+        (self.plan_failure, self.hand_over_after) = (None, None);
+        self.is_blocked = false;
+        if self.want_plan.is_some() {
+            return; // The input changed during planning: `drive` replans.
+        }
+        self.set_recheck(now, &graph);
+        if graph.is_empty() {
+            self.repeats.end();
+            self.probed_again.clear();
+            effects.push(Effect::Settled {
+                transition: self.next_transition,
+            });
+            return;
+        }
+        if let Some(wait_ms) = self.repeats.planned(&graph, self.asked_because) {
+            let at = now.plus(wait_ms);
+            self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
+            effects.push(Effect::Say(format!(
+                "transition made no progress; retrying in {} s: {}",
+                wait_ms / 1000,
+                describe(&graph)
+            )));
+            return;
+        }
+        self.next_transition += 1;
+        let number = self.next_transition;
+        effects.push(Effect::Say(format!(
+            "transition {number}: {}",
+            describe(&graph)
+        )));
+        self.state = State::Walking(Box::new(Transition {
+            number,
+            began: now,
+            walk: Walk::new(graph),
+            abort: None,
+            leave_last: None,
+            downed: Vec::new(),
+            shots: BTreeMap::new(),
+        }));
+    }
+
+    /// Starts all ready actions and ends the transition when none is in flight.
+    fn walk(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+        let (held, gated) = (self.held(), self.gated_cib());
+        let State::Walking(t) = &mut self.state else {
+            return;
+        };
+        let per_node = usize::try_from(options::integer(&self.cib, "node-action-limit"));
+        let limits = Limits {
+            // Stop budgets assume that independent resources stop in parallel.
+            exempts_stops: matches!(self.authority, Authority::Alone(_)),
+            batch: usize::try_from(t.walk.graph.batch_limit).unwrap_or(0),
+            per_node: match per_node {
+                Ok(0) | Err(_) => self.settings.actions_per_node.max(1),
+                Ok(limit) => limit,
+            },
+            migrations: usize::try_from(t.walk.graph.migration_limit)
+                .ok()
+                .filter(|n| *n > 0),
+        };
+        let cluster_delay = t.walk.graph.cluster_delay.ms;
+        let fencing = t.walk.graph.fencing_timeout.ms;
+        let deadline =
+            |action: &Action| now.plus(dispatch::patience(action, cluster_delay, fencing));
+        loop {
+            let State::Walking(t) = &mut self.state else {
+                return;
+            };
+            let floor = t.abort.as_ref().map(|a| a.priority);
+            let gate = Gate {
+                cib: gated.as_ref(),
+                peers: &self.peers,
+            };
+            let blocked = |action: &Action| !gate.blockers(action).is_empty();
+            let Some(action) = t.walk.begin_next(&limits, floor, &held, blocked, deadline) else {
+                break;
+            };
+            self.begin(now, action, effects);
+        }
+        let State::Walking(t) = &mut self.state else {
+            return;
+        };
+        if t.walk.in_flight().next().is_some() {
+            return;
+        }
+        if t.abort.is_none() {
+            let gate = Gate {
+                cib: gated.as_ref(),
+                peers: &self.peers,
+            };
+            if t.walk.waits_for(&held) || t.walk.ready_actions().any(|it| gate.delays(it)) {
+                return;
+            }
+            self.report_blocked(effects);
+        }
+        self.finish(now, effects);
+    }
+
+    fn finish(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+        let State::Walking(t) = std::mem::replace(&mut self.state, State::Idle) else {
+            return;
+        };
+        effects.push(Effect::Walked {
+            result: match (&t.abort, t.walk.is_complete()) {
+                (Some(_), _) => "aborted",
+                (None, true) => "complete",
+                (None, false) => "failed",
+            },
+            took_ms: now.since(t.began),
+        });
+        let completion = t.abort.as_ref().map_or(Completion::Done, |a| a.completion);
+        match completion {
+            Completion::Restart => self.want(Asked::News),
+            Completion::Done | Completion::Stop => {
+                let how = if t.walk.is_complete() {
+                    "complete"
+                } else {
+                    "stopped"
+                };
+                effects.push(Effect::Say(format!("transition {} {how}", t.number)));
+                if let Some(key) = t.leave_last {
+                    effects.push(Effect::Tell(self.settings.me, key, Deed::Shutdown));
+                } else if completion == Completion::Done && t.walk.did_something() {
+                    // Replan until the graph is empty, which confirms that the desired state was
+                    // reached.
+                    self.want(Asked::Complete);
+                }
+            }
+        }
+    }
+
+    /// Returns the action id if the key belongs to the current transition.
+    fn ours(&self, key: &TransitionKey) -> Option<ActionId> {
+        let State::Walking(t) = &self.state else {
+            return None;
+        };
+        (key.uuid == self.uuid && key.transition == t.number)
+            .then(|| u32::try_from(key.action).ok().map(ActionId))
+            .flatten()
+            .filter(|id| t.walk.action(*id).is_some())
+    }
+
+    fn confirm(&mut self, id: ActionId) {
+        if let State::Walking(t) = &mut self.state {
+            t.walk.confirm(id);
+        }
+    }
+
+    fn write(&mut self, purpose: Purpose, command: Command, effects: &mut Vec<Effect>) {
+        let id = WriteId(self.next_write);
+        self.next_write += 1;
+        self.writes.insert(id, purpose);
+        effects.push(Effect::Write(id, command));
+    }
+
+    fn on_written(&mut self, id: WriteId, result: Result<(), String>, effects: &mut Vec<Effect>) {
+        let Some(purpose) = self.writes.remove(&id) else {
+            return;
+        };
+        match (purpose, result) {
+            (Purpose::Confirms(action, transition), Ok(())) => {
+                if matches!(&self.state, State::Walking(t) if t.number == transition) {
+                    self.confirm(action);
+                }
+            }
+            (_, Ok(())) => {}
+            (_, Err(why)) => self.abort(Abort::restart("CIB update failed"), &why, effects),
+        }
+    }
+}
+
+/// Returns a UUID that is unique to this coordinator and this period of authority.
+fn uuid_of(seed: u128, reign: u32) -> String {
+    let bits = (seed & !0xffff_ffff) | u128::from(reign);
+    uuid::Builder::from_random_bytes(bits.to_be_bytes())
+        .into_uuid()
+        .to_string()
+}
+
+/// Summarizes a graph for the log: "3 actions: web_stop_0 on h1, ...".
+fn describe(graph: &Graph) -> String {
+    const SHOWN: usize = 6;
+    let real: Vec<&Action> = graph
+        .synapses
+        .iter()
+        .map(|s| &s.action)
+        .filter(|a| a.kind != ActionKind::Pseudo)
+        .collect();
+    let mut names: Vec<String> = real.iter().take(SHOWN).map(|a| a.told()).collect();
+    if real.len() > SHOWN {
+        names.push(format!("and {} more", real.len() - SHOWN));
+    }
+    format!("{} actions: {}", real.len(), names.join(", "))
+}
+
+#[cfg(test)]
+mod tests;

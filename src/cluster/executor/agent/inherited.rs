@@ -1,0 +1,104 @@
+//! The part of the daemon's environment that agents inherit: proxies, credentials of cloud tools, and
+//! whatever else the operator sets. // rules/cluster §14.3
+
+use std::collections::BTreeMap;
+
+use crate::process::nss::User;
+
+/// Prefixes of variables that are not passed on.
+const WITHHELD_PREFIXES: [&str; 12] = [
+    // They would redirect the cluster's tools, or pass for part of an agent's call.
+    "SYSTOLE_",
+    "CIB_",
+    "CRM_alert_",
+    "CRM_notify_",
+    "OCF_RESKEY_",
+    "OCF_RESOURCE_",
+    "OCF_RA_",
+    // Agents parse the output of programs, so they run in the C locale.
+    "LC_",
+    // systemd sets them for the daemon alone.
+    "LISTEN_",
+    "WATCHDOG_",
+    "MEMORY_PRESSURE_",
+    "SYSTEMD_EXEC_",
+];
+
+/// Names of variables that are not passed on, for the same reasons.
+const WITHHELD: [&str; 23] = [
+    "OCF_ROOT",
+    "OCF_CHECK_LEVEL",
+    "OCF_EXIT_REASON_PREFIX",
+    "HA_SBIN_DIR",
+    "HA_RSCTMP",
+    "PCMK_service",
+    "PWD",
+    "OLDPWD",
+    "LANG",
+    "LANGUAGE",
+    "NOTIFY_SOCKET",
+    "INVOCATION_ID",
+    "JOURNAL_STREAM",
+    "MAINPID",
+    "MANAGERPID",
+    "PIDFILE",
+    "FDSTORE",
+    "RUNTIME_DIRECTORY",
+    "STATE_DIRECTORY",
+    "CACHE_DIRECTORY",
+    "LOGS_DIRECTORY",
+    "CONFIGURATION_DIRECTORY",
+    "CREDENTIALS_DIRECTORY",
+];
+
+/// Returns the variables that agents inherit from this process. `PATH` is `path`, followed by the
+/// other directories of this process's own.
+pub fn environment(path: &str) -> Vec<(String, String)> {
+    let all = std::env::vars_os();
+    let all = all.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    select(all.collect(), path, || {
+        let user = User::find(&rustix::process::geteuid().as_raw().to_string());
+        user.map_or("/".into(), |user| user.home.display().to_string())
+    })
+}
+
+fn select(
+    mut env: BTreeMap<String, String>,
+    path: &str,
+    home: impl FnOnce() -> String,
+) -> Vec<(String, String)> {
+    env.retain(|name, _| {
+        let has_prefix = WITHHELD_PREFIXES.iter().any(|it| name.starts_with(it));
+        !has_prefix && !WITHHELD.contains(&name.as_str())
+    });
+    // systemd sets no HOME for a system service.
+    env.entry("HOME".into()).or_insert_with(home);
+    let own_path = env.remove("PATH").unwrap_or_default();
+    let mut dirs: Vec<&str> = path.split(':').collect();
+    for dir in own_path.split(':') {
+        if dir.starts_with('/') && !dirs.contains(&dir) {
+            dirs.push(dir);
+        }
+    }
+    env.insert("PATH".into(), dirs.join(":"));
+    env.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_variables_are_withheld() {
+        let given = "https_proxy=p NOTIFY_SOCKET=s WATCHDOG_USEC=1 CIB_file=f OCF_RESKEY_ip=1 \
+                     LC_ALL=de SYSTOLE_NODE=n PATH=/bin:.::/snap/bin";
+        let given = given.split(' ').filter_map(|it| it.split_once('='));
+        let given = given.map(|(name, value)| (name.into(), value.into()));
+        let env = select(given.collect(), "/tools:/bin", || "/root".into());
+        let env: Vec<String> = env.iter().map(|(n, v)| format!("{n}={v}")).collect();
+        assert_eq!(
+            env,
+            ["HOME=/root", "PATH=/tools:/bin:/snap/bin", "https_proxy=p"]
+        );
+    }
+}

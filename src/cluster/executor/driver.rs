@@ -1,0 +1,837 @@
+//! Async driver for the executor: one loop that steps the state machine, and one task per running
+//! agent.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::clock::{self, Mono};
+use crate::counts;
+use crate::process::{self, ControlGroup, How, secrets};
+use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, OpKey, RscId, Standard, Term, Verb};
+
+use super::agent::find::{self, NotFound};
+use super::agent::{Place, lsb, metadata, ocf, systemd};
+use super::agent_output::{self, Heard, Said, Words};
+use super::call_ids::Calls;
+use super::local::Local;
+use super::machine::{Machine, Now};
+use super::types::{
+    DeviceTask, Effect, Event, Execution, Invocation, Metadata, Order, Outcome, Report, RunId,
+};
+
+/// Executor configuration.
+#[derive(Debug, Clone)]
+pub struct Config {
+    /// Paths and environment for agents.
+    pub place: Place,
+    /// Maximum number of concurrent agents. Stops are exempt.
+    pub limit: usize,
+    /// Directory for state that survives reboots: the call id counter.
+    pub state_dir: PathBuf,
+    /// Directory for volatile state: the running agents.
+    pub run_dir: PathBuf,
+    /// The highest call id of this node in the CIB.
+    pub last_call: i64,
+    /// The guard that stops this node's resources if the daemon cannot, if there is one.
+    pub guard: Option<Guard>,
+    /// Hook that prepares this node for a resource.
+    pub ready: Option<Ready>,
+}
+
+/// Hook called before each start. An error fails the start.
+#[derive(Clone)]
+pub struct Ready(pub Arc<dyn Fn(&Invocation) -> Result<(), String> + Send + Sync>);
+
+impl std::fmt::Debug for Ready {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Ready")
+    }
+}
+
+/// Callback that tells the guard that a resource may be running and how to stop it, or (with
+/// `None`) that it is stopped. Returns true once delivered. It is retried until then, and the
+/// resource is not started before.
+#[derive(Clone)]
+pub struct Guard(pub Arc<dyn Fn(&RscId, Option<&Invocation>) -> bool + Send + Sync>);
+
+impl std::fmt::Debug for Guard {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Guard")
+    }
+}
+
+impl Config {
+    /// Returns the default agent concurrency for this machine.
+    pub fn usual_limit() -> usize {
+        let cpus = std::thread::available_parallelism().map_or(2, usize::from);
+        (cpus * 4).max(16)
+    }
+}
+
+/// A request from the executor to the daemon.
+#[derive(Debug)]
+pub enum Out {
+    /// The reports of one step, in order, for a single write. Pending reports must be acknowledged
+    /// with an event.
+    Reports(Vec<Report>),
+    /// A task for the fencer. The result returns as [`Event::Ended`].
+    Device(RunId, DeviceTask),
+    /// An operation on a remote node connection. The result returns as [`Event::Ended`].
+    Link(RunId, Box<Order>),
+}
+
+/// The executor's status, also used during shutdown.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Picture {
+    /// Running operations.
+    pub running: Vec<OpKey>,
+    /// Resources considered active on this node.
+    pub active: Vec<RscId>,
+    /// Whether any operation is running or queued.
+    pub busy: bool,
+}
+
+/// Handle to a running executor, which exits when all handles are dropped.
+#[derive(Debug, Clone)]
+pub struct Handle {
+    events: mpsc::Sender<Event>,
+    picture: watch::Receiver<Picture>,
+    place: Arc<Place>,
+    said: Arc<Said>,
+    local: Arc<Local>,
+    steps: Arc<AtomicU64>,
+}
+
+impl Handle {
+    /// The resources that may run on this node.
+    #[doc(hidden)]
+    pub fn local(&self) -> &Local {
+        &self.local
+    }
+
+    /// How many events the executor has handled.
+    #[doc(hidden)]
+    pub fn steps(&self) -> u64 {
+        self.steps.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of queued events.
+    pub fn waiting(&self) -> usize {
+        self.events.max_capacity() - self.events.capacity()
+    }
+
+    /// Sends an event, waiting while the queue is full.
+    pub async fn send(&self, event: Event) {
+        if self.events.capacity() == 0 {
+            counts::QUEUE_FULL.add(["executor"]);
+        }
+        // A closed channel means that the daemon is going down.
+        let _ = self.events.send(event).await;
+    }
+
+    /// Returns the current status.
+    pub fn picture(&self) -> Picture {
+        self.picture.borrow().clone()
+    }
+
+    /// Returns a receiver for status changes.
+    pub fn watch(&self) -> watch::Receiver<Picture> {
+        self.picture.clone()
+    }
+
+    /// Returns an agent's raw metadata, for `crm ra` and parameter validation.
+    pub async fn metadata_text(&self, agent: &AgentName) -> Result<String, String> {
+        metadata_text(&self.place, agent).await
+    }
+
+    /// Returns the output of agents that failed on this node.
+    pub fn said(&self) -> &Said {
+        &self.said
+    }
+
+    /// Returns the paths and environment for agents.
+    pub fn place(&self) -> &Place {
+        &self.place
+    }
+}
+
+/// Capacity of the event queue. Senders wait when it is full; commands come from one coordinator,
+/// which retries them.
+const QUEUE: usize = 1024;
+/// Number of attempts to load a secret. A node that has just rejoined may still be receiving the
+/// secrets it missed from its peers.
+const SECRET_LOOKS: u32 = 15;
+const SECRET_PAUSE: Duration = Duration::from_millis(200);
+
+/// Starts the executor and returns a receiver for its requests to the daemon. That channel is
+/// unbounded: it holds at most a few reports per operation in the CIB, and the loop must not block
+/// on the daemon while the daemon blocks on the loop.
+///
+/// `newest` is the newest term that this node knows, raised before it responds to a vote request
+/// for that term. It is checked before any operation starts, so that no message has to win a race
+/// against an election.
+pub fn start_with_term(
+    config: Config,
+    newest: Arc<AtomicU64>,
+) -> (Handle, mpsc::UnboundedReceiver<Out>) {
+    let register = config.run_dir.join("agents");
+    start_with_register(config, newest, register)
+}
+
+/// Like `start_with_term`, with the directory in which running agents are registered. Each run
+/// writes there, so it should not be on a disk.
+#[doc(hidden)]
+pub fn start_with_register(
+    config: Config,
+    newest: Arc<AtomicU64>,
+    register: PathBuf,
+) -> (Handle, mpsc::UnboundedReceiver<Out>) {
+    let (events, inbox) = mpsc::channel(QUEUE);
+    let (out, outbox) = mpsc::unbounded_channel();
+    let (show, picture) = watch::channel(Picture::default());
+    let place = Arc::new(config.place.clone());
+    prepare(&config);
+    // An older release registers agents in the data directory.
+    let killed = process::kill_leftovers(&config.run_dir.join("agents"))
+        + process::kill_leftovers(&register);
+    let (local, steps) = (Arc::<Local>::default(), Arc::<AtomicU64>::default());
+    if killed > 0 {
+        tracing::warn!(killed, "killed agents left running by the previous daemon");
+    }
+    let said = Arc::<Said>::default();
+    let (calls, first) = Calls::open(config.state_dir.join("call-id"), config.last_call);
+    let shell = Shell {
+        machine: Machine::new(config.limit, first),
+        newest,
+        described: BTreeMap::new(),
+        stamps: BTreeMap::new(),
+
+        calls,
+        // Agent results must not queue behind commands.
+        ends: mpsc::unbounded_channel(),
+        kills: BTreeMap::new(),
+        groups: ControlGroup::base(config.place.node.as_str()),
+        out,
+        show,
+        place: Arc::clone(&place),
+        said: Arc::clone(&said),
+        register,
+        local: Arc::clone(&local),
+        steps: Arc::clone(&steps),
+        guard: config.guard,
+        ready: config.ready,
+    };
+    tokio::spawn(shell.run(inbox));
+    (
+        Handle {
+            events,
+            picture,
+            place,
+            said,
+            local,
+            steps,
+        },
+        outbox,
+    )
+}
+
+/// Starts an executor that learns of terms only from [`Event::TermSeen`] and from commands.
+pub fn start(config: Config) -> (Handle, mpsc::UnboundedReceiver<Out>) {
+    start_with_term(config, Arc::default())
+}
+
+fn prepare(config: &Config) {
+    let agents = config.run_dir.join("agents");
+    for dir in [
+        &config.state_dir,
+        &config.run_dir,
+        &agents,
+        &config.place.rsctmp,
+    ] {
+        let made = std::fs::create_dir_all(dir);
+        if let Err(error) = made {
+            tracing::error!(dir = %dir.display(), %error, "failed to create a directory for agents");
+        }
+    }
+    let mut state = vec![&*agents];
+    // Any other location is under /run, which is emptied at boot and may be shared with other
+    // programs.
+    if config.place.rsctmp.starts_with(&config.run_dir) {
+        state.push(&config.place.rsctmp);
+    }
+    if let Err(error) = super::boot::empty_after_boot(&state, &config.run_dir.join("boot-id")) {
+        tracing::error!(dir = %config.run_dir.display(), %error, "failed to remove agent state from the previous boot");
+    }
+}
+
+struct Shell {
+    machine: Machine,
+    newest: Arc<AtomicU64>,
+    /// Cached metadata, with the stamp of the agent file that it was read from.
+    described: BTreeMap<AgentName, (Stamp, Arc<Metadata>)>,
+    /// Files whose metadata is being read.
+    stamps: BTreeMap<AgentName, Stamp>,
+    calls: Calls,
+    ends: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
+    kills: BTreeMap<RunId, oneshot::Sender<()>>,
+    groups: Option<ControlGroup>,
+    out: mpsc::UnboundedSender<Out>,
+    show: watch::Sender<Picture>,
+    place: Arc<Place>,
+    said: Arc<Said>,
+    register: PathBuf,
+    local: Arc<Local>,
+    steps: Arc<AtomicU64>,
+    guard: Option<Guard>,
+    ready: Option<Ready>,
+}
+
+impl Shell {
+    async fn run(mut self, mut inbox: mpsc::Receiver<Event>) {
+        loop {
+            let wake = self.machine.next_wake().map(|at| at.wait_from(Mono::now()));
+            let event = tokio::select! {
+                event = self.ends.1.recv() => event,
+                event = inbox.recv() => match event {
+                    Some(event) => Some(event),
+                    None => return,
+                },
+                () = sleep(wake) => Some(Event::Tick),
+            };
+            if let Some(event) = event {
+                self.handle(event);
+                self.steps.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+    }
+
+    fn handle(&mut self, event: Event) {
+        match &event {
+            Event::Ended(run, _) => drop(self.kills.remove(run)),
+            Event::Metadata(agent, Some(metadata)) => {
+                if let Some(stamp) = self.stamps.remove(agent) {
+                    self.described
+                        .insert(agent.clone(), (stamp, Arc::clone(metadata)));
+                }
+            }
+            _ => {}
+        }
+
+        let mut effects = Vec::new();
+        let now = Now {
+            mono: Mono::now(),
+            wall_s: clock::wall_s(),
+        };
+        let newest = Term(self.newest.load(Ordering::SeqCst));
+        self.machine
+            .step(now, Event::TermSeen(newest), &mut effects);
+        self.machine.step(now, event, &mut effects);
+
+        // Persist the counter before any effect of this step exposes a new call id.
+        self.calls.used(self.machine.last_call());
+        let mut reports = Vec::new();
+        let (mut not_told, mut left) = (BTreeMap::new(), Vec::new());
+        for effect in effects {
+            match effect {
+                Effect::Report(report) => {
+                    if let Report::Result(result) = &*report {
+                        let words = self.said.judged(result, now.wall_s);
+                        count(result, words.is_some());
+                        if let Some(words) = words {
+                            log_failure(&words);
+                        }
+                    }
+                    reports.push(*report);
+                }
+                Effect::Run(run, call) => {
+                    let first = not_told.remove(&call.rsc);
+                    let place = match left.contains(&call.rsc) {
+                        true => Arc::new(self.place.spared()),
+                        false => Arc::clone(&self.place),
+                    };
+                    self.start_agent(place, run, call, first);
+                }
+                Effect::Device(run, task) => drop(self.out.send(Out::Device(run, task))),
+                Effect::Link(run, order) => drop(self.out.send(Out::Link(run, order))),
+                Effect::Kill(run) => {
+                    if let Some(kill) = self.kills.remove(&run) {
+                        let _ = kill.send(());
+                    }
+                }
+                Effect::ReadMetadata(agent) => self.metadata(agent),
+
+                Effect::Refused(op, why) => {
+                    tracing::warn!(%op, %why, "executor rejected a command")
+                }
+                Effect::KillGroup(rsc) => left.push(rsc),
+                Effect::MayRun(stop) => {
+                    self.local.set_may_run(&stop.rsc, true);
+                    if let Some(guard) = self.guard.clone()
+                        && !guard.0(&stop.rsc, Some(&stop))
+                    {
+                        not_told.insert(stop.rsc.clone(), (guard, stop));
+                    }
+                }
+                Effect::Gone(rsc) => {
+                    self.local.set_may_run(&rsc, false);
+                    if let Some(guard) = &self.guard {
+                        guard.0(&rsc, None);
+                    }
+                }
+            }
+        }
+        if !left.is_empty() {
+            self.kill_what_is_left(left);
+        }
+        if !reports.is_empty() {
+            // A closed channel means that the daemon is going down.
+            let _ = self.out.send(Out::Reports(reports));
+        }
+        self.show.send_if_modified(|picture| {
+            let new = Picture {
+                running: self.machine.running(),
+                active: self.machine.active(),
+                busy: self.machine.busy(),
+            };
+            std::mem::replace(picture, new.clone()) != new
+        });
+    }
+
+    /// Runs an agent, first telling the guard how to stop the resource if necessary.
+    fn start_agent(
+        &mut self,
+        place: Arc<Place>,
+        run: RunId,
+        mut call: Invocation,
+        first: Option<(Guard, Invocation)>,
+    ) {
+        let (kill, stop) = oneshot::channel();
+        self.kills.insert(run, kill);
+        let ends = self.ends.0.clone();
+        let group = self
+            .groups
+            .as_ref()
+            .and_then(|base| base.child(call.rsc.as_str()));
+
+        let (register, said) = (self.register.clone(), Arc::clone(&self.said));
+        self.local.prepare(&mut call);
+        let local = Arc::clone(&self.local);
+        let observed = local.before(&call, group.as_ref());
+        let ready = self.ready.clone().filter(|_| call.task == Verb::Start);
+        tokio::spawn(async move {
+            // These actions leave no processes that need a control group, and joining one takes
+            // time.
+            let brief = matches!(call.task, Verb::Monitor | Verb::Notify | Verb::Stop);
+            let (last, own) = (call.task == Verb::Stop, group.clone().filter(|_| !brief));
+            let mut may_run = guarded(first, call.timeout_ms).await;
+            if let (Some(ready), Ok(())) = (ready, &may_run) {
+                may_run = made_ready(ready, call.clone()).await;
+            }
+            let outcome = match may_run {
+                Ok(()) => {
+                    let rsc = call.rsc.clone();
+                    let what = (call.agent.to_string(), call.task.to_string());
+                    let run = run_and_hear(&place, call, own, Some(register), stopped(stop));
+                    let (outcome, heard) = run.await;
+                    let took = Duration::from_millis(outcome.run_ms);
+                    counts::ACTIONS.took([&what.0, &what.1], took);
+                    said.heard(rsc, heard.last);
+                    outcome
+                }
+                Err(why) => Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why),
+            };
+            local.observe(&observed, &outcome);
+            if let Some(group) = group.filter(|_| last) {
+                group.remove();
+            }
+
+            let _ = ends.send(Event::Ended(run, outcome));
+        });
+    }
+
+    /// Supplies metadata, which is requested before every start. The agent is run only if its file
+    /// has changed.
+    fn metadata(&mut self, agent: AgentName) {
+        let stamp = Stamp::of(&self.place, &agent);
+        match self.described.get(&agent) {
+            Some((known, metadata)) if Some(*known) == stamp => {
+                let event = Event::Metadata(agent, Some(Arc::clone(metadata)));
+                let _ = self.ends.0.send(event);
+            }
+            _ => self.read_metadata(agent, stamp),
+        }
+    }
+
+    fn read_metadata(&mut self, agent: AgentName, stamp: Option<Stamp>) {
+        let (place, ends) = (Arc::clone(&self.place), self.ends.0.clone());
+        // Stamp the file before running it.
+        if let Some(stamp) = stamp {
+            self.stamps.insert(agent.clone(), stamp);
+        }
+
+        tokio::spawn(async move {
+            let metadata = match read_metadata(&place, &agent).await {
+                Ok(metadata) => Some(Arc::new(metadata)),
+                Err(error) => {
+                    tracing::info!(%agent, %error, "failed to read agent metadata; recording results without restart and \
+                         secure digests");
+                    None
+                }
+            };
+            let _ = ends.send(Event::Metadata(agent, metadata));
+        });
+    }
+
+    fn kill_what_is_left(&self, of: Vec<RscId>) {
+        let (base, node) = (self.groups.clone(), self.place.node.clone());
+        tokio::task::spawn_blocking(move || {
+            kill_what_is_left(base.as_ref(), &node, of.iter().map(RscId::as_str).collect());
+        });
+    }
+}
+
+/// Kills all processes that these resources have left on this node. Blocking. `base` is the parent
+/// of their control groups.
+pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, of: Vec<&str>) {
+    for rsc in &of {
+        let group = base.and_then(|base| base.child(rsc));
+        if let Some(Err(error)) = group.map(|group| group.kill()) {
+            tracing::error!(%rsc, %error, "failed to kill the control group of a resource");
+        }
+    }
+    // Processes started by a stop or monitor are in no control group. Search once for all
+    // resources, because each search reads the environment of every process. Anything that another
+    // daemon or the kernel runs for a resource is not found; `crm doctor` warns about that when
+    // there is no fencing.
+    let resources = of.len();
+    let killed = process::kill_marked(&process::Marked {
+        all: (ocf::NODE_MARK, node.as_str()),
+        each: ("OCF_RESOURCE_INSTANCE", of),
+    });
+    tracing::warn!(resources, killed, "killed leftover resource processes");
+}
+
+/// Identifies a version of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Stamp {
+    inode: u64,
+    size: u64,
+    changed: (i64, i64),
+}
+
+impl Stamp {
+    fn of(place: &Place, agent: &AgentName) -> Option<Self> {
+        let file = if agent.is_fencing() {
+            find::find_fence(place, &agent.kind)
+        } else {
+            find::find(place, agent)
+        };
+        let meta = std::fs::metadata(file.ok()?).ok()?;
+        let changed = (meta.ctime(), meta.ctime_nsec());
+        Some(Self {
+            inode: meta.ino(),
+            size: meta.len(),
+            changed,
+        })
+    }
+}
+
+impl Drop for Shell {
+    fn drop(&mut self) {
+        if let Some(groups) = &self.groups {
+            groups.remove();
+        }
+    }
+}
+
+/// Updates the metrics for a result.
+fn count(result: &Execution, failed: bool) {
+    let (rsc, task) = (result.op.rsc.base(), result.op.task.as_str());
+    if failed {
+        let reason = match result.status {
+            ExecStatus::TimedOut => "timeout",
+            ExecStatus::NotInstalled => "missing",
+            _ => "exit",
+        };
+        counts::ACTION_FAILURES.add([rsc, task, reason]);
+    } else if result.op.task == Verb::Start && result.agent.kind.starts_with("IPaddr") {
+        counts::ADDRESS_MOVES.add([rsc]);
+    }
+}
+
+/// Waits until the guard has been told how to stop the resource.
+async fn guarded(first: Option<(Guard, Invocation)>, limit_ms: u64) -> Result<(), String> {
+    let Some((guard, stop)) = first else {
+        return Ok(());
+    };
+    let until = Mono::now().plus(limit_ms);
+    while !guard.0(&stop.rsc, Some(&stop)) {
+        if Mono::now() >= until {
+            return Err(
+                "start refused: the guard of this node (systole guard) is not responding; see its \
+                 messages in the log"
+                    .to_owned(),
+            );
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    Ok(())
+}
+
+/// Runs the pre-start hook on the blocking pool, since it may wait for a disk.
+async fn made_ready(ready: Ready, call: Invocation) -> Result<(), String> {
+    let made = tokio::task::spawn_blocking(move || ready.0(&call)).await;
+    made.unwrap_or_else(|e| Err(e.to_string()))
+}
+
+async fn sleep(wait: Option<Duration>) {
+    match wait {
+        Some(wait) => tokio::time::sleep(wait).await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn stopped(stop: oneshot::Receiver<()>) {
+    // A dropped sender means that the run has ended; it is not a stop request.
+    if stop.await.is_err() {
+        std::future::pending::<()>().await;
+    }
+}
+
+/// Locates and runs an agent, and returns its outcome.
+pub async fn run_agent(
+    place: &Place,
+    call: Invocation,
+    group: Option<ControlGroup>,
+    register: Option<PathBuf>,
+    stop: impl Future<Output = ()>,
+) -> Outcome {
+    run_and_hear(place, call, group, register, stop).await.0
+}
+
+/// Like `run_agent`, but also returns the agent's output.
+pub async fn run_and_hear(
+    place: &Place,
+    mut call: Invocation,
+    group: Option<ControlGroup>,
+    register: Option<PathBuf>,
+    stop: impl Future<Output = ()>,
+) -> (Outcome, Heard) {
+    let silent = |outcome| (outcome, Heard::default());
+    if systemd::is_unit(&call.agent) {
+        return silent(systemd::run(place, &call, stop).await);
+    }
+    if call.agent.is_connection() {
+        return silent(connection(&call.task));
+    }
+    let program = match find::find(place, &call.agent) {
+        Ok(program) => program,
+        Err(error) => return silent(not_found(&call, &error)),
+    };
+    let given = call.params.clone();
+    let mut loaded = secrets::resolve(&place.secrets, call.rsc.base(), &mut call.params);
+    let mut looks = 0;
+    while loaded.is_err() && call.task != Verb::Stop && looks < SECRET_LOOKS {
+        tokio::time::sleep(SECRET_PAUSE).await;
+        loaded = secrets::resolve(&place.secrets, call.rsc.base(), &mut call.params);
+        looks += 1;
+    }
+    if let Err(error) = loaded {
+        if call.task != Verb::Stop {
+            let rc = OcfExit::NOT_CONFIGURED;
+            return silent(Outcome::failed(
+                ExecStatus::NoSecrets,
+                rc,
+                error.to_string(),
+            ));
+        }
+        secrets::leave_out(&mut call.params);
+    }
+    let ocf = call.agent.standard() == Standard::Ocf;
+    if ocf && matches!(call.task, Verb::Reload | Verb::ReloadAgent) {
+        let metadata = read_metadata(place, &call.agent).await;
+        call.task = reload_task(metadata.ok().as_ref());
+    }
+    let mut spec = if ocf {
+        ocf::spec(place, program.clone(), &call)
+    } else {
+        lsb::spec(place, program.clone(), &call)
+    };
+    spec.group = group;
+    spec.register = register;
+    let ended = process::run(spec, stop).await;
+    log_output(&call, &ended);
+    let outcome = if ocf {
+        ocf::outcome(&ended, &program, call.timeout_ms)
+    } else {
+        lsb::outcome(
+            &ended,
+            &program,
+            call.timeout_ms,
+            call.task == Verb::Monitor,
+        )
+    };
+    let secrets = agent_output::secrets(&given, &call.params);
+    if matches!(outcome.rc, OcfExit::OK | OcfExit::PROMOTED) {
+        for line in agent_output::log_lines(&ended, &secrets, call.task == Verb::Monitor) {
+            tracing::info!(rsc = %call.rsc, task = %call.task, "agent: {line}");
+        }
+    }
+    (outcome, Heard::of(ended, secrets))
+}
+
+/// Handles a connection operation from a guard or tool. Connections belong to the daemon and end
+/// with it, so these callers always find none.
+fn connection(task: &Verb) -> Outcome {
+    match task {
+        Verb::Monitor => Outcome::done(OcfExit::NOT_RUNNING.0),
+        Verb::Stop => Outcome::done(OcfExit::OK.0),
+        _ => {
+            let why = "a connection to a remote node can only be made by the cluster";
+            Outcome::failed(
+                ExecStatus::NotSupported,
+                OcfExit::UNIMPLEMENTED,
+                why.to_owned(),
+            )
+        }
+    }
+}
+
+/// Returns the reload action to use. Agents older than OCF 1.1 call it `reload`.
+/// // rules/cluster §13.3
+fn reload_task(metadata: Option<&Metadata>) -> Verb {
+    let has = |it: &Metadata, verb: &Verb| it.actions.iter().any(|name| name == verb.as_str());
+    let supports = |verb: &Verb| metadata.is_some_and(|it| has(it, verb));
+    if supports(&Verb::Reload) && !supports(&Verb::ReloadAgent) {
+        Verb::Reload
+    } else {
+        Verb::ReloadAgent
+    }
+}
+
+fn not_found(call: &Invocation, error: &NotFound) -> Outcome {
+    // A missing agent implies that the resource is not running, which a probe or stop may report.
+    let (status, rc) = match error {
+        NotFound::Missing(_) | NotFound::BadName(_) => {
+            (ExecStatus::NotInstalled, OcfExit::NOT_INSTALLED)
+        }
+        NotFound::Unsafe(_) => (ExecStatus::Error, OcfExit::INSUFFICIENT_PRIV),
+        NotFound::Class(_) => (ExecStatus::NotSupported, OcfExit::UNIMPLEMENTED),
+    };
+    tracing::warn!(rsc = %call.rsc, task = %call.task, %error, "failed to run agent");
+    Outcome::failed(status, rc, error.to_string())
+}
+
+/// Logs a failure with the agent's output at a level that is enabled by default.
+fn log_failure(words: &Words) {
+    let Words {
+        op,
+        node,
+        how,
+        lines,
+        ..
+    } = words;
+    if lines.is_empty() {
+        tracing::warn!("{op} on {node} failed: {how}");
+    } else {
+        tracing::warn!(
+            "{op} on {node} failed: {how}; the agent printed:\n    {}",
+            lines.join("\n    ")
+        );
+    }
+}
+
+fn log_output(call: &Invocation, ended: &process::Ended) {
+    let (rsc, task, ms) = (&call.rsc, &call.task, ended.run_ms);
+    match &ended.how {
+        How::Exited(0) => tracing::debug!(%rsc, %task, ms, "agent succeeded"),
+        how => tracing::debug!(%rsc, %task, ms, ?how, "agent finished"),
+    }
+    for (stream, captured) in [("stdout", &ended.stdout), ("stderr", &ended.stderr)] {
+        if !captured.is_empty() {
+            tracing::debug!(%rsc, %task, stream, text = captured.text().trim_end(), "agent output");
+        }
+        if captured.truncated() {
+            tracing::warn!(%rsc, %task, stream, "agent output exceeded the size limit and was truncated");
+        }
+    }
+}
+
+/// Reads and parses an agent's metadata.
+async fn read_metadata(place: &Place, agent: &AgentName) -> Result<Metadata, String> {
+    let text = metadata_text(place, agent).await?;
+    metadata::parse(&text)
+        .map_err(|error| format!("failed to parse the agent's meta-data: {error}"))
+}
+
+/// Built-in metadata for remote node connections, which have no agent.
+const CONNECTION: &str = include_str!("agent/remote.xml");
+
+/// Timeout of the `meta-data` action.
+const METADATA_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Returns an agent's raw metadata.
+pub async fn metadata_text(place: &Place, agent: &AgentName) -> Result<String, String> {
+    if systemd::is_unit(agent) {
+        return Ok(systemd::metadata_text(agent));
+    }
+    if agent.is_connection() {
+        return Ok(CONNECTION.to_owned());
+    }
+    if matches!(agent.standard(), Standard::Lsb | Standard::Service) {
+        let program = find::find(place, agent).map_err(|error| error.to_string())?;
+        let script = tokio::fs::read(&program).await;
+        let script = script.map_err(|error| format!("{}: {error}", program.display()))?;
+        return Ok(lsb::metadata_text(
+            &agent.kind,
+            &String::from_utf8_lossy(&script),
+        ));
+    }
+    let spec = if agent.is_fencing() {
+        let program = find::find_fence(place, &agent.kind).map_err(|error| error.to_string())?;
+        let mut spec = process::Spec::new(program)
+            .env("PATH", place.path())
+            .env("LANG", "C");
+        spec.stdin = Some(b"action=metadata\n".to_vec());
+        spec
+    } else {
+        let program = find::find(place, agent).map_err(|error| error.to_string())?;
+        let call = Invocation {
+            agent: agent.clone(),
+            rsc: RscId::from(agent.kind.as_str()),
+            task: Verb::MetaData,
+            params: Vec::new(),
+            timeout_ms: 0,
+            kill_process_only: false,
+        };
+        ocf::spec(place, program, &call)
+    };
+    let mut spec = spec.timeout(METADATA_TIMEOUT);
+    spec.output_limit = 4 << 20;
+    let program = spec.program.clone();
+    let ended = process::run(spec, std::future::pending()).await;
+    match ended.how {
+        How::Exited(0) => Ok(ended.stdout.text()),
+        how => Err(describe(&program, &how)),
+    }
+}
+
+fn describe(program: &Path, how: &How) -> String {
+    let program = program.display();
+    match how {
+        How::Exited(code) => format!("{program}: meta-data exited with status {code}"),
+        How::Signaled(signal) => format!("{program}: {}", process::signal_text(*signal)),
+        How::TimedOut | How::Stopped => format!("{program}: meta-data timed out"),
+        How::CannotExec(_, text) => format!("{program}: {text}"),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,247 @@
+//! The resources that may run on this node, and whether each can be killed through a cgroup. The
+//! node's stop budgets follow from this.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use super::agent::systemd;
+use super::containment::{self, Owner, Process, ProcessTable, Ticks};
+use super::types::{Invocation, Outcome};
+use crate::process::ControlGroup;
+use crate::terms::{ExecStatus, RscId, Verb};
+
+/// Where systemd has the cgroups of services.
+const SYSTEM_SLICE: &str = "/sys/fs/cgroup/system.slice";
+
+/// A process that outlives a start by this long is taken to be part of the service for good: its
+/// supervisor may replace it with another.
+const DOUBT_SECONDS: u64 = 10;
+
+/// Shared between the executor and the daemon's loop.
+#[derive(Debug, Default)]
+#[doc(hidden)]
+pub struct Local(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    may_run: BTreeSet<RscId>,
+    contained: BTreeSet<RscId>,
+    evidence: BTreeMap<RscId, Evidence>,
+    doubts: BTreeMap<RscId, Doubt>,
+    /// When the last start in each resource's cgroup ended, by the cgroup's last path component.
+    start_ends: BTreeMap<String, Ticks>,
+    processes: ProcessTable,
+    has_changed: bool,
+    /// Addresses under the short lease, and the file in which the guard publishes its end.
+    short_leases: Option<(BTreeSet<RscId>, PathBuf)>,
+}
+
+/// What this daemon's start of a resource has shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Evidence {
+    /// It left processes in the cgroup and nowhere else.
+    Verified,
+    /// The service may run outside the cgroup.
+    Escaped,
+}
+
+/// Processes that a start may have left outside its cgroup. Most are unrelated and exit soon.
+#[derive(Debug)]
+struct Doubt {
+    cgroup: PathBuf,
+    outsiders: Vec<Process>,
+    until: Ticks,
+}
+
+impl Local {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Each resource with whether it is contained, if that has changed since the last call.
+    pub fn take_change(&self) -> Option<BTreeMap<RscId, bool>> {
+        let mut state = self.state();
+        state.review_doubts(Ticks::now());
+        let has_changed = std::mem::take(&mut state.has_changed);
+        let each = state
+            .may_run
+            .iter()
+            .map(|id| (id.clone(), state.contained.contains(id)));
+        has_changed.then(|| each.collect())
+    }
+
+    /// Names the addresses that must end by themselves if daemon and guard are both killed.
+    pub fn set_short_leases(&self, addresses: BTreeSet<RscId>, file: PathBuf) {
+        self.state().short_leases = Some((addresses, file));
+    }
+
+    pub(super) fn set_may_run(&self, rsc: &RscId, may_run: bool) {
+        let mut state = self.state();
+        state.has_changed |= set(&mut state.may_run, rsc, may_run);
+        if !may_run {
+            state.contained.remove(rsc);
+            state.evidence.remove(rsc);
+            state.doubts.remove(rsc);
+        }
+    }
+
+    /// Adds the parameters that make the native agent hold an address under the short lease, unless
+    /// the configuration sets `lease` itself.
+    pub(super) fn prepare(&self, call: &mut Invocation) {
+        let is_native =
+            call.agent.provider.as_deref() == Some("systole") && call.agent.kind == "IPaddr2";
+        if !is_native || !matches!(call.task, Verb::Start | Verb::MigrateFrom) {
+            return;
+        }
+        if let Some((addresses, file)) = &self.state().short_leases
+            && addresses.contains(&call.rsc)
+        {
+            if !call.params.iter().any(|(name, _)| name == "lease") {
+                call.params.push(("lease".into(), "true".into()));
+            }
+            call.params
+                .push(("CRM_meta_lease_file".into(), file.display().to_string()));
+        }
+    }
+
+    /// Notes that an agent is about to run, and returns what [`Self::observe`] needs afterwards.
+    pub(super) fn before(&self, call: &Invocation, group: Option<&ControlGroup>) -> Observed {
+        let cgroup = match systemd::is_unit(&call.agent) {
+            true => {
+                let unit = format!("{}.service", call.agent.kind.trim_end_matches(".service"));
+                Some(Path::new(SYSTEM_SLICE).join(unit))
+            }
+            false => group.map(|group| group.path().to_owned()),
+        };
+        self.before_in(&call.rsc, &call.task, cgroup, Ticks::now())
+    }
+
+    fn before_in(&self, rsc: &RscId, task: &Verb, cgroup: Option<PathBuf>, now: Ticks) -> Observed {
+        if let Some(cgroup) = cgroup.as_ref().filter(|_| *task == Verb::Start) {
+            containment::set_verified(cgroup, false);
+            let mut state = self.state();
+            state.start_ends.insert(name_of(cgroup), Ticks(u64::MAX));
+            state.evidence.remove(rsc);
+            state.doubts.remove(rsc);
+            state.has_changed |= state.contained.remove(rsc);
+        }
+        Observed {
+            rsc: rsc.clone(),
+            task: task.clone(),
+            cgroup,
+            began: now,
+        }
+    }
+
+    /// Decides whether a resource is contained, after its start or monitor has found it running.
+    pub(super) fn observe(&self, call: &Observed, outcome: &Outcome) {
+        self.observe_at(call, outcome, Ticks::now());
+    }
+
+    fn observe_at(&self, call: &Observed, outcome: &Outcome, now: Ticks) {
+        let is_running =
+            outcome.status == ExecStatus::Done && matches!(outcome.rc.effective().0, 0 | 8);
+        let Some(cgroup) = &call.cgroup else { return };
+        let mut state = self.state();
+        match call.task {
+            Verb::Start if is_running => {
+                state.examine_start(call, cgroup);
+                state.start_ends.insert(name_of(cgroup), now);
+            }
+            Verb::Start => drop(state.start_ends.remove(&name_of(cgroup))),
+            Verb::Monitor if is_running => {
+                state.start_ends.entry(name_of(cgroup)).or_insert(Ticks(0));
+                state.judge(&call.rsc, cgroup);
+            }
+            _ => {}
+        }
+    }
+}
+
+impl State {
+    fn examine_start(&mut self, call: &Observed, cgroup: &Path) {
+        let owner = |name: &str| match *self.start_ends.get(name)? >= call.began {
+            true => Some(Owner::Starting),
+            false => Some(Owner::Running),
+        };
+        let outsiders = containment::is_populated(cgroup)
+            .then(|| self.processes.outsiders(call.began, owner))
+            .flatten();
+        self.evidence.insert(call.rsc.clone(), Evidence::Escaped);
+        if let Some(outsiders) = outsiders {
+            let doubt = Doubt {
+                cgroup: cgroup.to_owned(),
+                outsiders,
+                until: Ticks::now().plus_seconds(DOUBT_SECONDS),
+            };
+            self.review(call.rsc.clone(), doubt, call.began);
+        }
+    }
+
+    fn review_doubts(&mut self, now: Ticks) {
+        for (rsc, doubt) in std::mem::take(&mut self.doubts) {
+            self.review(rsc, doubt, now);
+        }
+    }
+
+    fn review(&mut self, rsc: RscId, mut doubt: Doubt, now: Ticks) {
+        // One survivor is enough, so the others need not be read.
+        while doubt
+            .outsiders
+            .pop_if(|it| !self.processes.is_alive(it))
+            .is_some()
+        {}
+        match doubt.outsiders.last() {
+            None => {
+                containment::set_verified(&doubt.cgroup, true);
+                self.evidence.insert(rsc.clone(), Evidence::Verified);
+                self.judge(&rsc, &doubt.cgroup);
+            }
+            Some(outsider) if now >= doubt.until => tracing::info!(
+                resource = %rsc,
+                pid = outsider.pid,
+                process = outsider.name,
+                "a process created during the start runs outside the resource's cgroup; \
+                 without fencing, failover waits for the stop timeout"
+            ),
+            Some(_) => drop(self.doubts.insert(rsc, doubt)),
+        }
+    }
+
+    fn judge(&mut self, rsc: &RscId, cgroup: &Path) {
+        let is_verified = match self.evidence.get(rsc) {
+            Some(evidence) => *evidence == Evidence::Verified,
+            // Started by an earlier daemon, or outside the cluster.
+            None => containment::is_verified(cgroup),
+        };
+        let is_contained = is_verified
+            && containment::is_populated(cgroup)
+            && self.processes.delegating_client(cgroup).is_none();
+        self.has_changed |= set(&mut self.contained, rsc, is_contained);
+    }
+}
+
+/// What [`Local::observe`] needs to know of a call.
+pub(super) struct Observed {
+    rsc: RscId,
+    task: Verb,
+    cgroup: Option<PathBuf>,
+    began: Ticks,
+}
+
+fn name_of(cgroup: &Path) -> String {
+    let name = cgroup.file_name().unwrap_or_default();
+    name.to_string_lossy().into_owned()
+}
+
+/// True if that changed the set.
+fn set(all: &mut BTreeSet<RscId>, rsc: &RscId, is_in: bool) -> bool {
+    match is_in {
+        true => all.insert(rsc.clone()),
+        false => all.remove(rsc),
+    }
+}
+
+#[cfg(test)]
+mod tests;

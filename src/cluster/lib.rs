@@ -1,0 +1,27 @@
+//! The parts of a cluster node: replication, leases, coordination, execution, fencing and the
+//! protocols between nodes. Each module imports only those listed above it.
+//!
+//! CIB -> policy -> graph -> coordinator -> executor/fencer -> status -> CIB.
+
+use systole_core::{cib, graph, policy, seeded, terms, xml};
+use systole_host::{clock, counts, files, process};
+
+pub mod wire;
+
+pub mod sbd;
+
+pub mod raft;
+
+pub mod coordinator;
+pub mod presence;
+
+pub mod alerts;
+pub mod attributes;
+pub mod executor;
+pub mod fencer;
+
+pub mod agents;
+
+pub mod node;
+
+pub mod rpc;

@@ -1,0 +1,146 @@
+//! This node's side of the ownership record: the claims and releases that are written with its
+//! reports.
+
+use super::stop_rules::StopRules;
+use crate::cib::status::node_state::{NodeState, Place};
+use crate::cib::{Cib, Command, Op};
+use crate::coordinator::{self, ownership};
+use crate::executor::{Execution, Report};
+use crate::terms::{ExecStatus, OcfExit, RscId, Verb};
+use crate::xml::{Element, xpath::literal};
+
+/// Turns the reports of one node into changes of the record.
+pub(super) struct Claims<'a> {
+    /// The local copy of the CIB, which may be slightly behind.
+    pub(super) cib: &'a Cib,
+    pub(super) place: &'a Place,
+    pub(super) incarnation: Option<u64>,
+    pub(super) rules: Option<&'a StopRules>,
+}
+
+impl Claims<'_> {
+    /// The writes that belong in the same transaction as this report.
+    pub(super) fn commands(&self, report: &Report) -> Vec<Command> {
+        match report {
+            Report::Pending(execution) => self.pending(execution).into_iter().collect(),
+            Report::Result(execution) => self.result(execution, "").into_iter().collect(),
+            // Repeated results may be older than a pending start.
+            Report::Known(all) => {
+                let is_settled =
+                    |it: &&Execution| !self.find(&it.op.rsc).is_some_and(|it| it.is_pending());
+                let all = all.iter().filter(is_settled);
+                all.filter_map(|it| self.result(it, "[@pending='']"))
+                    .collect()
+            }
+            // An earlier incarnation may have been killed in the middle of this start.
+            Report::Withdrawn { op, key } if op.task == Verb::Start => {
+                let same = |life: u64| {
+                    let key = literal(&key.to_string());
+                    self.release(&op.rsc, &format!("[@pending={key}][@incarnation='{life}']"))
+                };
+                self.incarnation.map(same).into_iter().collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn pending(&self, execution: &Execution) -> Option<Command> {
+        let rsc = is_tracked(execution).then_some(&execution.op.rsc)?;
+        let key = execution.key.to_string();
+        let owner = match execution.op.task {
+            Verb::Start | Verb::MigrateFrom => self.claim(rsc),
+            Verb::Promote => self.claim(rsc).with("role", ownership::PROMOTED),
+            // The resource may arrive on the target without its executor knowing.
+            Verb::MigrateTo => {
+                let (_, target) = execution.migrate.as_ref()?;
+                let states = NodeState::all(self.cib);
+                let state = states.iter().find(|state| state.name == *target)?;
+                ownership::key(&state.id, rsc.as_str()).with("node", target)
+            }
+            _ => return None,
+        };
+        Some(ownership::merge(owner.with("pending", key)))
+    }
+
+    fn result(&self, execution: &Execution, condition: &str) -> Option<Command> {
+        let rsc = is_tracked(execution).then_some(&execution.op.rsc)?;
+        let is_done = execution.status == ExecStatus::Done;
+        let rc = execution.rc.effective();
+        let is_missing =
+            execution.status == ExecStatus::NotInstalled || rc == OcfExit::NOT_INSTALLED;
+        let is_claimed = self.find(rsc).is_some();
+        let settled = || self.claim(rsc).with("pending", "");
+        let in_role = |role| settled().with("role", role).with("stop-failed", "false");
+        let owner = match &execution.op.task {
+            // `on-fail=ignore` is the operator's statement that the failure does not matter.
+            Verb::Stop if is_done && rc == OcfExit::OK || execution.ignore_failure => {
+                return Some(self.release(rsc, condition));
+            }
+            Verb::Stop if is_missing && !is_claimed => return None,
+            Verb::Stop => settled().with("stop-failed", "true"),
+            Verb::Monitor if is_done && rc == OcfExit::NOT_RUNNING => {
+                return is_claimed.then(|| self.release(rsc, condition));
+            }
+            Verb::Start if execution.status == ExecStatus::NotInstalled => {
+                return Some(self.release(rsc, condition));
+            }
+            Verb::Monitor | Verb::Demote if is_done && rc == OcfExit::OK => {
+                in_role(ownership::STARTED)
+            }
+            Verb::Monitor if is_done && rc == OcfExit::PROMOTED => in_role(ownership::PROMOTED),
+            Verb::Start | Verb::MigrateFrom | Verb::Promote => settled(),
+            _ => return None,
+        };
+        Some(ownership::merge(owner))
+    }
+
+    fn find(&self, rsc: &RscId) -> Option<ownership::Owner<'_>> {
+        ownership::find(self.cib, &self.place.id, rsc.as_str())
+    }
+
+    fn release(&self, rsc: &RscId, condition: &str) -> Command {
+        ownership::release(&self.place.id, rsc.as_str(), condition)
+    }
+
+    /// Builds a claim. An existing undertaking is kept: the node changes it separately, after its
+    /// guard has the new one.
+    fn claim(&self, rsc: &RscId) -> Element {
+        let id = self.place.id.as_str();
+        let is_guest =
+            self.place.remote && !coordinator::remotes(self.cib).any(|remote| remote == id);
+        let owner = ownership::key(id, rsc.as_str())
+            .with("node", self.place.name.as_str())
+            .with_some("incarnation", self.incarnation.map(|it| it.to_string()))
+            .with_some("guest", is_guest.then_some("true"));
+        let recorded = self.find(rsc).and_then(ownership::Owner::undertaking);
+        match (recorded, self.rules.and_then(|it| it.initial(rsc.base()))) {
+            (None, Some(initial)) => initial.written_to(owner),
+            _ => owner,
+        }
+    }
+}
+
+/// The migration targets that a write claims and that have a watchdog, as node id and resource.
+#[doc(hidden)]
+pub fn guarded_targets(cib: &Cib, write: &Command, source: &str) -> Vec<(String, String)> {
+    if let Op::CommitTransaction(parts) = &write.op {
+        let targets = parts.iter().map(|part| guarded_targets(cib, part, source));
+        return targets.flatten().collect();
+    }
+    let target = |owner: &Element| {
+        let node_id = owner.get("node-id").filter(|id| *id != source)?;
+        let state = cib.status()?.child_by_id("node_state", node_id)?;
+        state.get("watchdog-ms").filter(|ms| *ms != "0")?;
+        Some((node_id.to_owned(), owner.get("resource")?.to_owned()))
+    };
+    let elements = write.input.iter().flat_map(Element::descendants);
+    elements
+        .filter(|it| it.is("owner"))
+        .filter_map(target)
+        .collect()
+}
+
+/// Fence devices have nothing to stop, and a connection ends with its daemon.
+fn is_tracked(execution: &Execution) -> bool {
+    !execution.agent.is_fencing() && !execution.agent.is_connection()
+}

@@ -1,0 +1,190 @@
+//! Conversions between the types of the node's components. Pure, and shared by the daemon and the
+//! simulation so that both run the same code.
+
+use super::devices;
+use crate::cib::Cib;
+use crate::coordinator::{self, Lost, Peer};
+use crate::executor::{self, Pending};
+use crate::fencer;
+use crate::graph::Task;
+use crate::presence::{PeerState, Startup, View};
+use crate::seeded::{Bug, seeded};
+use crate::terms::{Disks, NodeId, NodeName, Pledge, Term, TransitionKey, Verb};
+
+/// The coordinator's name as a client of the fencer and of the CIB.
+pub(crate) const COORDINATOR: &str = "coordinator";
+
+/// Converts a failure detector state for the coordinator.
+pub(crate) fn peer(state: PeerState) -> Peer {
+    match state {
+        PeerState::Alive { incarnation } => Peer::Alive { incarnation },
+        PeerState::Suspect { heard } => Peer::Suspect { heard },
+        PeerState::Lost { .. } if seeded(Bug::SilenceIsProof) => Peer::Expired,
+        PeerState::Lost { heard } => Peer::Silent { heard },
+        PeerState::Expired => Peer::Expired,
+    }
+}
+
+/// How a node's incarnation began, for the coordinator.
+pub(crate) fn started(id: NodeId, Startup { boot, resumed }: Startup) -> coordinator::Event {
+    coordinator::Event::Started(id, coordinator::Startup { boot, resumed })
+}
+
+/// Whether resources keep running without a lease. The CIB must allow it, and the leader that
+/// granted the lease must have known that.
+pub(crate) fn keeps(cib: &Cib, may_keep: bool) -> bool {
+    may_keep && devices::goes_on_without_quorum(cib)
+}
+
+/// Returns this node's lease-expiry policy for the leader. The guard must be told first.
+pub(crate) fn pledge(cib: &Cib, watchdog_ms: u64, disks: Disks) -> Pledge {
+    Pledge {
+        lets_go: !devices::goes_on_without_quorum(cib),
+        watchdog_ms,
+        disks,
+    }
+}
+
+/// Whether the local CIB shows that this incarnation has joined. Only then does the node's history
+/// describe this incarnation: an earlier one may have been fenced since and its resources recovered
+/// elsewhere.
+pub fn belongs(cib: &Cib, me: NodeId, life: Option<u64>) -> bool {
+    let Some(life) = life.map(|life| life.to_string()) else {
+        return false;
+    };
+    coordinator::state_of(cib, me).is_some_and(|state| {
+        state.get("incarnation") == Some(life.as_str())
+            && state.get("fenced-incarnation") != Some(life.as_str())
+    })
+}
+
+/// Returns the overlay for a node without quorum. Its resources keep running only if the leader
+/// expects that.
+pub(crate) fn alone(cib: &Cib, me: NodeId, may_keep: bool) -> Cib {
+    let alone = coordinator::alone(cib, me);
+    if devices::goes_on_without_quorum(cib) && !may_keep {
+        coordinator::stopping(&alone)
+    } else {
+        alone
+    }
+}
+
+/// Returns the states of all nodes for a coordinator with a new authority. This node is included:
+/// the coordinator has discarded its earlier peer states and plans nothing until it knows every
+/// node.
+pub(crate) fn everybody(me: NodeId, view: &View) -> Vec<(NodeId, PeerState)> {
+    let own = PeerState::Alive {
+        incarnation: view.incarnation,
+    };
+    let others = view.peers.iter().map(|(id, state, _)| (*id, *state));
+    std::iter::once((me, own)).chain(others).collect()
+}
+
+/// Builds the coordinator's request to the fencer.
+pub(crate) fn fence_request(
+    key: &TransitionKey,
+    term: Term,
+    target: NodeName,
+    action: fencer::Action,
+    timeout_ms: u64,
+    delay_ms: u64,
+) -> fencer::Request {
+    let delay = match delay_ms {
+        0 => fencer::Delay::None,
+        ms => fencer::Delay::Add(ms),
+    };
+    fencer::Request {
+        term: Some(term),
+        target,
+        action,
+        timeout_ms,
+        delay,
+        client: COORDINATOR.into(),
+        allow_self: false,
+        tag: key.to_string(),
+        tolerance_ms: 0,
+    }
+}
+
+/// Converts the result of fencing that the coordinator requested. Returns `None` for other clients'
+/// requests.
+pub(crate) fn fenced(
+    request: &fencer::Request,
+    outcome: fencer::Outcome,
+) -> Option<coordinator::Event> {
+    let key = request.tag.parse::<TransitionKey>().ok()?;
+    let result = match outcome.result {
+        Err(_) if seeded(Bug::FenceFailureIsSuccess) => Ok("nobody".into()),
+        Ok(()) => Ok(outcome.delegate.unwrap_or_else(|| "a fence device".into())),
+        Err(why @ fencer::Failure::NoDevice(_)) => Err(Lost::NoDevice(why.to_string())),
+        Err(why) => Err(Lost::Failed(why.to_string())),
+    };
+    Some(coordinator::Event::Fenced { key, result })
+}
+
+/// Converts a node-level request to an executor command, or returns `None` if the executor does not
+/// handle it.
+pub(crate) fn deed_command(
+    term: Term,
+    key: TransitionKey,
+    deed: coordinator::Deed,
+) -> Option<executor::Command> {
+    match deed {
+        coordinator::Deed::Shutdown => None,
+        coordinator::Deed::Forget(rsc) => {
+            let rsc = rsc.into();
+            Some(executor::Command::Forget { term, rsc, key })
+        }
+        coordinator::Deed::Account(op) => Some(executor::Command::Account { term, op, key }),
+    }
+}
+
+/// Converts a graph action to an executor command.
+pub(crate) fn executor_command(order: &coordinator::Order) -> Option<executor::Command> {
+    let action = &order.action;
+    if action.task == Verb::Cancel {
+        return Some(executor::Command::Cancel {
+            term: order.term,
+            op: action.cancels()?,
+            key: order.key.clone(),
+        });
+    }
+    // A new coordinator must know which operations may have started. Monitors change nothing.
+    let pending = match action.task {
+        Task::Resource(Verb::Monitor | Verb::Notify) => Pending::None,
+        _ => Pending::Report,
+    };
+    executor::Order::from_action(order.term, order.key.clone(), action, pending)
+        .map(executor::Command::Execute)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn history_of_earlier_incarnation_is_not_trusted() {
+        let text = r#"<cib><configuration/><status>
+            <node_state id="2" uname="h2" incarnation="7" fenced-incarnation="6"/></status></cib>"#;
+        let cib = Cib::parse(text, &crate::xml::Limits::default()).expect("a CIB");
+        let belongs = |life| belongs(&cib, NodeId(2), life);
+        assert!(belongs(Some(7)));
+        assert!(!belongs(Some(8)), "it has a lease, but has not joined");
+        assert!(!belongs(None), "it has never had a lease");
+        let shot = text.replace("\"6\"", "\"7\"");
+        let cib = Cib::parse(&shot, &crate::xml::Limits::default()).expect("a CIB");
+        assert!(!super::belongs(&cib, NodeId(2), Some(7)), "it is dead");
+    }
+
+    #[test]
+    fn new_authority_gets_state_of_local_node() {
+        let view = View {
+            incarnation: 7,
+            peers: vec![(NodeId(2), PeerState::Expired, 900)],
+            ..View::default()
+        };
+        let own = PeerState::Alive { incarnation: 7 };
+        let told = everybody(NodeId(1), &view);
+        assert_eq!(told, [(NodeId(1), own), (NodeId(2), PeerState::Expired)]);
+    }
+}

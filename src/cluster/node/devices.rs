@@ -1,0 +1,345 @@
+//! Translates the configuration and the executor's device calls into fencer events.
+
+use std::collections::BTreeMap;
+
+use crate::cib::Cib;
+use crate::coordinator;
+use crate::executor::{self, DeviceTask, RunId};
+use crate::fencer::{self, Device, DeviceCall, DeviceVerb, Failure, Level, LevelTarget};
+use crate::policy;
+use crate::terms::{Disks, ExecStatus, NodeName, OcfExit, Verb, span, text};
+use crate::xml::Element;
+
+/// Returns the devices, levels and node attributes for this node's fencer. // rules/cluster §16.1
+pub(crate) fn configured(
+    cib: &Cib,
+    me: &NodeName,
+    input: &policy::Input,
+    lease_ms: impl Fn(&NodeName) -> u64,
+) -> fencer::Event {
+    let devices = usable(cib, me, input);
+    // The built-in watchdog device has no agent: nodes reset themselves. // rules/cluster §16.9
+    let (built_in, devices): (Vec<Device>, Vec<Device>) =
+        devices.partition(|device: &Device| device.agent == fencer::WATCHDOG_AGENT);
+    let mut watchdogs = watchdogs(cib, lease_ms);
+    if let Some(device) = built_in.first() {
+        let only = device.fixed_targets();
+        let named = |name: &NodeName| only.iter().any(|n| n.eq_ignore_ascii_case(name.as_str()));
+        watchdogs.retain(|name, _| only.is_empty() || named(name));
+    }
+    let levels = cib
+        .section("fencing-topology")
+        .filter(|t| t.is("fencing-topology"))
+        .into_iter()
+        .flat_map(|t| t.children_named("fencing-level"))
+        .filter_map(level)
+        .collect();
+    let node_attributes = cib
+        .section("nodes")
+        .into_iter()
+        .flat_map(|n| n.children_named("node"))
+        .filter_map(|node| {
+            let pairs = pairs(node, "instance_attributes");
+            Some((NodeName::from(node.get("uname").or(node.id())?), pairs))
+        })
+        .collect();
+    fencer::Event::Configured {
+        devices,
+        levels,
+        node_attributes,
+        watchdogs,
+        slots: slots(cib),
+    }
+}
+
+/// The devices that a node may use.
+fn usable(cib: &Cib, node: &NodeName, input: &policy::Input) -> impl Iterator<Item = Device> {
+    let devices = policy::fence_devices(cib.root(), input, node.as_str());
+    devices.into_iter().map(|device| Device {
+        id: device.id.into(),
+        agent: device.agent,
+        provides_unfencing: device.provides_unfencing,
+        params: device.params.into_iter().collect(),
+    })
+}
+
+/// Whether another node can use a fence device that lists this node or has no fixed target list.
+pub(crate) fn prove_loss_of<'a>(
+    cib: &Cib,
+    me: &NodeName,
+    mut others: impl Iterator<Item = &'a NodeName>,
+    input: &policy::Input,
+) -> bool {
+    let reaches = |device: Device| {
+        let only = device.fixed_targets();
+        let named = only.iter().any(|n| n.eq_ignore_ascii_case(me.as_str()));
+        device.agent != fencer::WATCHDOG_AGENT && (only.is_empty() || named)
+    };
+    others.any(|other| usable(cib, other, input).any(reaches))
+}
+
+/// Returns, per node, the time after it becomes unresponsive by which its watchdog has certainly
+/// reset it: the rest of its lease plus the configured timeout, which is never less than the node's
+/// own. Excludes nodes without a watchdog, and nodes that keep their resources without a lease,
+/// since these keep feeding their watchdog. Empty while `stonith-watchdog-timeout` is disabled.
+/// // rules/cluster §16.9; rules/safety §2
+pub(crate) fn watchdogs(cib: &Cib, lease_ms: impl Fn(&NodeName) -> u64) -> BTreeMap<NodeName, u64> {
+    let names = ["fencing-watchdog-timeout", "stonith-watchdog-timeout"];
+    let text = option(cib, &names).unwrap_or_default();
+    let twice = text.trim_start().starts_with('-');
+    let wanted_ms = span::ms_or_zero(Some(&text));
+    if !twice && wanted_ms == 0 {
+        return BTreeMap::new();
+    }
+    let states = cib.status().into_iter();
+    states
+        .flat_map(|status| status.children_named("node_state"))
+        .filter(|state| state.get("lets-go") != Some("false"))
+        .filter_map(|state| {
+            let own_ms: u64 = state.get("watchdog-ms")?.parse().ok()?;
+            let wait_ms = if twice {
+                own_ms * 2
+            } else {
+                wanted_ms.max(own_ms)
+            };
+            let name = NodeName::from(state.get("uname")?);
+            let lease_ms = lease_ms(&name);
+            (own_ms > 0).then_some((name, lease_ms + wait_ms))
+        })
+        .collect()
+}
+
+/// Returns each node's incarnation and the shared disks on which it watches its SBD slot. For a
+/// lost node, its last report applies.
+pub(crate) fn slots(cib: &Cib) -> BTreeMap<NodeName, (u64, Disks)> {
+    let states = cib.status().into_iter();
+    states
+        .flat_map(|status| status.children_named("node_state"))
+        .filter_map(|state| {
+            Some((
+                NodeName::from(state.get("uname")?),
+                coordinator::obeyed(state)?,
+            ))
+        })
+        .collect()
+}
+
+fn level(element: &Element) -> Option<Level> {
+    let target = if let Some(node) = element.get("target") {
+        LevelTarget::Node(node.to_owned())
+    } else if let Some(pattern) = element.get("target-pattern") {
+        LevelTarget::Pattern(pattern.to_owned())
+    } else {
+        let (name, value) = (
+            element.get("target-attribute")?,
+            element.get("target-value")?,
+        );
+        LevelTarget::Attribute(name.to_owned(), value.to_owned())
+    };
+    let index = element
+        .get("index")?
+        .parse()
+        .ok()
+        .filter(|i| (1..=9).contains(i))?;
+    let devices = element
+        .get("devices")?
+        .split(',')
+        .map(|d| d.trim().into())
+        .collect();
+    Some(Level {
+        target,
+        index,
+        devices,
+    })
+}
+
+/// Returns the name-value pairs in an element's sets of one kind. The first occurrence of a name
+/// wins.
+fn pairs(element: &Element, tag: &str) -> BTreeMap<String, String> {
+    let mut all = BTreeMap::new();
+    for pair in element
+        .children_named(tag)
+        .flat_map(|set| set.children_named("nvpair"))
+    {
+        if let (Some(name), Some(value)) = (pair.get("name"), pair.get("value")) {
+            all.entry(name.to_owned())
+                .or_insert_with(|| value.to_owned());
+        }
+    }
+    all
+}
+
+/// Whether fencing is enabled. // rules/cluster §16
+pub fn fencing_enabled(cib: &Cib) -> bool {
+    let value = option(cib, &["fencing-enabled", "stonith-enabled"]);
+    value.as_deref().and_then(text::boolean).unwrap_or(true)
+}
+
+pub fn option(cib: &Cib, names: &[&str]) -> Option<String> {
+    cib.section("crm_config")?
+        .children_named("cluster_property_set")
+        .flat_map(|set| set.children_named("nvpair"))
+        .find(|p| p.get("name").is_some_and(|n| names.contains(&n)))
+        .and_then(|p| p.get("value"))
+        .map(str::to_owned)
+}
+
+/// Whether resources keep running when quorum is lost.
+pub(crate) fn goes_on_without_quorum(cib: &Cib) -> bool {
+    let policy = option(cib, &["no-quorum-policy"]);
+    let maintenance = option(cib, &["maintenance-mode"]);
+    let policy = policy.unwrap_or_default().to_ascii_lowercase();
+    matches!(policy.as_str(), "ignore" | "freeze") || text::is_true(maintenance.as_deref())
+}
+
+/// Converts a start, stop or monitor of a fence device into a fencer event.
+pub fn call(run: RunId, task: &DeviceTask) -> fencer::Event {
+    let verb = match task.task {
+        Verb::Start => DeviceVerb::Start,
+        Verb::Stop => DeviceVerb::Stop,
+        Verb::Monitor if !task.recurring => DeviceVerb::Probe,
+        _ => DeviceVerb::Monitor,
+    };
+    let device = Device {
+        id: task.device.clone(),
+        agent: task.agent.kind.clone(),
+        params: task.params.iter().cloned().collect(),
+        provides_unfencing: false,
+    };
+    let call = DeviceCall {
+        call: run.0,
+        device,
+        verb,
+        timeout_ms: task.timeout_ms,
+    };
+    fencer::Event::Command(Box::new(fencer::Command::Device(call)))
+}
+
+/// Converts the result of a device call into an executor event. // rules/cluster §14.2
+pub fn ended(call: u64, result: Result<i32, Failure>) -> executor::Event {
+    let outcome = match result {
+        Ok(rc) => executor::Outcome::done(rc),
+        Err(why @ Failure::TimedOut(_)) => {
+            executor::Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, why.to_string())
+        }
+        Err(why @ Failure::NoSecret(_)) => executor::Outcome::failed(
+            ExecStatus::NoSecrets,
+            OcfExit::NOT_CONFIGURED,
+            why.to_string(),
+        ),
+        Err(why) => executor::Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why.to_string()),
+    };
+    executor::Event::Ended(RunId(call), outcome)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::xml::Limits;
+
+    fn cib(resources: &str, constraints: &str) -> Cib {
+        let text = format!(
+            "<cib><configuration><crm_config/><nodes><node id=\"1\" uname=\"h1\"/>\
+             <node id=\"2\" uname=\"h2\"/></nodes><resources>{resources}</resources>\
+             <constraints>{constraints}</constraints></configuration><status/></cib>"
+        );
+        Cib::parse(text, &Limits::default()).expect("the test's XML is right")
+    }
+
+    fn names(event: &fencer::Event) -> Vec<String> {
+        let fencer::Event::Configured { devices, .. } = event else {
+            panic!("not configured")
+        };
+        devices.iter().map(|d| d.id.to_string()).collect()
+    }
+
+    // rules/cluster §16.1
+    #[test]
+    fn devices_are_known_unless_disabled_or_banned_here() {
+        let resources = r#"
+            <primitive id="a" class="stonith" type="fence_hook"/>
+            <primitive id="b" class="stonith" type="fence_hook"><meta_attributes id="m">
+              <nvpair id="r" name="target-role" value="Stopped"/></meta_attributes></primitive>
+            <primitive id="c" class="stonith" type="fence_hook"/>
+            <primitive id="d" class="ocf" provider="systole" type="Dummy"/>"#;
+        let bans = r#"<rsc_location id="l" rsc="c" node="h1" score="-INFINITY"/>"#;
+        let cib = cib(resources, bans);
+        assert_eq!(
+            names(&configured(
+                &cib,
+                &"h1".into(),
+                &policy::Input::at(0),
+                |_| 0
+            )),
+            ["a"]
+        );
+        assert_eq!(
+            names(&configured(
+                &cib,
+                &"h2".into(),
+                &policy::Input::at(0),
+                |_| 0
+            )),
+            ["a", "c"]
+        );
+    }
+
+    #[test]
+    fn device_proves_loss_only_of_its_targets() {
+        let device = |named: &str| {
+            let params = match named {
+                "" => String::new(),
+                named => format!(
+                    r#"<instance_attributes id="i"><nvpair id="l" name="pcmk_host_list" value="{named}"/></instance_attributes>"#
+                ),
+            };
+            cib(
+                &format!(
+                    r#"<primitive id="a" class="stonith" type="fence_hook">{params}</primitive>"#
+                ),
+                "",
+            )
+        };
+        let proves = |cib: &Cib, me: &str| {
+            let others = ["h1", "h2"].map(NodeName::from);
+            let others = others.iter().filter(|n| n.as_str() != me);
+            prove_loss_of(cib, &me.into(), others, &policy::Input::at(0))
+        };
+        assert!(proves(&device(""), "h1"));
+        assert!(proves(&device("h1"), "h1"));
+        assert!(!proves(&device("h1"), "h2"));
+        assert!(!proves(&cib("", ""), "h1"));
+    }
+
+    #[test]
+    fn watchdog_wait_covers_lease_and_node_timeout() {
+        let waits = |option: &str, device: &str| {
+            let text = format!(
+                "<cib><configuration><crm_config><cluster_property_set id=\"o\"><nvpair id=\"w\" \
+                 name=\"stonith-watchdog-timeout\" value=\"{option}\"/></cluster_property_set></crm_config><nodes>\
+                 <node id=\"1\" uname=\"h1\"/></nodes><resources>{device}</resources></configuration><status>\
+                 <node_state id=\"1\" uname=\"h1\" watchdog-ms=\"5000\"/>\
+                 <node_state id=\"2\" uname=\"h2\" watchdog-ms=\"8000\"/>\
+                 <node_state id=\"3\" uname=\"h3\" watchdog-ms=\"0\"/>\
+                 <node_state id=\"4\" uname=\"h4\" watchdog-ms=\"5000\" lets-go=\"false\"/></status></cib>"
+            );
+            let cib = Cib::parse(text, &Limits::default()).expect("the test's XML is right");
+            match configured(&cib, &"h1".into(), &policy::Input::at(0), |_| 1_000) {
+                fencer::Event::Configured {
+                    watchdogs, devices, ..
+                } => {
+                    assert!(devices.is_empty());
+                    let waits = watchdogs.iter().map(|(name, ms)| format!("{name} {ms}"));
+                    waits.collect::<Vec<_>>().join(" ")
+                }
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!(waits("6s", ""), "h1 7000 h2 9000");
+        assert_eq!(waits("-1", ""), "h1 11000 h2 17000");
+        assert_eq!(waits("0", ""), "");
+        let device = r#"<primitive id="watchdog" class="stonith" type="fence_watchdog"><instance_attributes id="i">
+            <nvpair id="l" name="pcmk_host_list" value="h2"/></instance_attributes></primitive>"#;
+        assert_eq!(waits("10s", device), "h2 11000");
+    }
+}

@@ -1,0 +1,386 @@
+//! Safe takeover, from cluster level 3 on: the loss timeout, this node's stop plan, and the
+//! evidence by which a leader recovers the resources of others.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::{Effect, Machine, Now};
+use crate::cib::config::options;
+use crate::cib::status::node_state::{NodeState, Place};
+use crate::cib::status::record;
+use crate::cib::{Cib, Command};
+use crate::clock::Mono;
+use crate::coordinator::{self, Authority, WriteId, ownership};
+use crate::node::stop_plan::Planner;
+use crate::node::stop_rules::{LocalResources, Protection, StopRules};
+use crate::node::{convert, devices};
+use crate::presence::{self, PeerState, Timing};
+use crate::terms::{NodeId, NodeName, RscId};
+use crate::{executor, fencer};
+
+/// The loss timeout unless the cluster option or the profile `fast` says otherwise.
+const DEFAULT_LOSS_MS: u64 = 5_000;
+
+/// The coordinator numbers its writes from 1.
+pub(super) const UNDERTAKINGS: WriteId = WriteId(0);
+
+/// The client name of this node's writes to the ownership record.
+const CLIENT: &str = "executor";
+
+/// Silence after which a node is lost, in milliseconds.
+#[doc(hidden)]
+pub fn loss_timeout_ms(cib: &Cib, timing: &Timing) -> u64 {
+    let configured = options::value(cib, "node-loss-timeout");
+    let configured = configured.and_then(|text| crate::terms::span::parse_ms(text).ok());
+    configured.unwrap_or(match *timing == Timing::FAST {
+        true => timing.suspect_ms,
+        false => DEFAULT_LOSS_MS,
+    })
+}
+
+/// The state of a node whose cluster has reached level 3.
+#[derive(Debug, Default)]
+pub(super) struct Takeover {
+    loss_ms: u64,
+    planner: Planner,
+    /// What the rules were computed from, besides the configuration.
+    rules_for: Option<(Protection, Option<String>)>,
+    /// Whether the plan and the record need to be re-evaluated.
+    is_stale: bool,
+    /// Nodes with addresses under the short lease, as last sent to the lease module.
+    short_leases: BTreeSet<NodeId>,
+    /// Two-node mode: the peer's power device reports it as off.
+    pub(super) peer_is_off: bool,
+    /// Two-node mode: the peer was being fenced at the last tick.
+    is_fencing_peer: bool,
+}
+
+/// What the fencer needs to know of other nodes.
+#[derive(Debug, Default)]
+pub(super) struct Fencing {
+    /// Open operations, each with its target and the target's boot id when the operation was first
+    /// seen.
+    pending: BTreeMap<fencer::OpId, (NodeName, Option<String>)>,
+    renewing: BTreeSet<NodeName>,
+}
+
+fn boot_of<'a>(cib: &'a Cib, name: &NodeName) -> Option<&'a str> {
+    let mut states = cib.status()?.children_named("node_state");
+    let state = states.find(|state| state.get("uname") == Some(name.as_str()))?;
+    state.get(coordinator::BOOT).filter(|boot| !boot.is_empty())
+}
+
+impl Machine {
+    pub(super) fn begin_takeover(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        if self.takeover.is_none() {
+            self.takeover = Some(Takeover::default());
+            effects.push(Effect::Coordinator(coordinator::Event::OwnershipKept));
+            self.review_takeover(now, true, effects);
+        }
+    }
+
+    /// Applies configuration changes. A node without a lease keeps the plan that the majority
+    /// relies on.
+    pub(super) fn review_takeover(
+        &mut self,
+        now: &Now,
+        configured: bool,
+        effects: &mut Vec<Effect>,
+    ) {
+        let (timing, is_fenced) = (
+            self.settings.timing,
+            self.is_fenced || self.two_node(now).is_some(),
+        );
+        let Some(takeover) = &mut self.takeover else {
+            return;
+        };
+        if self.alone && takeover.rules_for.is_some() {
+            return;
+        }
+        let loss_ms = loss_timeout_ms(&self.cib, &timing);
+        if std::mem::replace(&mut takeover.loss_ms, loss_ms) != loss_ms {
+            self.knowledge.patience_ms = timing.run_lease_ms(loss_ms) + 2 * timing.suspect_ms;
+            effects.push(Effect::Presence(presence::Event::LossTimeout(loss_ms)));
+            effects.push(Effect::LossTimeout(loss_ms));
+        }
+        if !self.settings.runs_resources {
+            return;
+        }
+        let has_short =
+            !devices::fencing_enabled(&self.cib) && timing.run_lease_ms(loss_ms) > timing.lease_ms;
+        let protection = Protection {
+            has_device: is_fenced,
+            short_lease_ms: has_short.then_some(timing.lease_ms),
+        };
+        let state = coordinator::state_of(&self.cib, self.settings.me);
+        let mut attributes = state
+            .and_then(|it| it.child("transient_attributes"))
+            .into_iter()
+            .flat_map(|it| it.descendants());
+        let maintenance = attributes.find(|pair| pair.get("name") == Some("maintenance"));
+        let basis = Some((
+            protection,
+            maintenance
+                .and_then(|pair| pair.get("value"))
+                .map(str::to_owned),
+        ));
+        let is_due = takeover
+            .planner
+            .rules
+            .recheck_by
+            .is_some_and(|at| now.wall_s > at);
+        if configured || is_due || takeover.rules_for != basis {
+            takeover.rules_for = basis;
+            let rules = StopRules::read(&self.cib, &now.input(), &self.settings.name, protection);
+            if *takeover.planner.rules != rules {
+                takeover.planner.rules = Arc::new(rules);
+                self.review_plan(now, effects);
+            }
+        }
+    }
+
+    pub(super) fn ownership_changed(&mut self) {
+        if let Some(takeover) = &mut self.takeover {
+            takeover.is_stale = true;
+        }
+    }
+
+    pub(super) fn on_local_resources(&mut self, local: LocalResources) {
+        self.local = local;
+        self.ownership_changed();
+    }
+
+    /// The guard gets the plan before the record does.
+    fn review_plan(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        let Some(Takeover { planner, .. }) = &mut self.takeover else {
+            return;
+        };
+        let id = self.settings.me.to_string();
+        planner.local.clone_from(&self.local);
+        planner.review(&self.cib, &id);
+        effects.push(Effect::StopPlan(
+            Arc::clone(&planner.plan),
+            Arc::clone(&planner.rules),
+        ));
+        let Some(life) = self
+            .knowledge
+            .life
+            .filter(|_| self.knowledge.held == Some(true))
+        else {
+            return;
+        };
+        let mut commands = planner.updates(&self.cib, &id);
+        if !commands.is_empty() {
+            let place = Place::new(self.settings.me, self.settings.name.clone());
+            commands.insert(0, record::in_life(&place, life));
+            let mut command = self.signed(now, Command::transaction(commands));
+            command.origin.client = CLIENT.into();
+            effects.push(Effect::Write(UNDERTAKINGS, None, command));
+        }
+    }
+
+    pub(super) fn undertakings_written(&mut self, is_committed: bool) {
+        if let Some(takeover) = &mut self.takeover {
+            takeover.planner.written(is_committed);
+            takeover.is_stale = true;
+        }
+    }
+
+    /// Changes are collected between ticks: a mass start changes the record thousands of times.
+    pub(super) fn takeover_tick(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        self.review_takeover(now, false, effects);
+        self.withdraw_obsolete_fencing(now, effects);
+        let is_leased = !self.alone && self.knowledge.held != Some(false);
+        let Some(takeover) = &mut self.takeover else {
+            return;
+        };
+        let life = self.knowledge.life;
+        if !takeover.planner.has_caught_up && convert::belongs(&self.cib, self.settings.me, life) {
+            takeover.planner.has_caught_up = true;
+            takeover.is_stale = true;
+        }
+        if is_leased && std::mem::take(&mut takeover.is_stale) {
+            let is_short = |it: &ownership::Owner<'_>| {
+                it.open_undertaking()
+                    .is_some_and(|it| it.short_lease_ms.is_some())
+            };
+            let holders = ownership::owners(&self.cib).filter(is_short);
+            let holders: BTreeSet<NodeId> = holders
+                .filter_map(|it| it.node_id().parse().ok().map(NodeId))
+                .collect();
+            if takeover.short_leases != holders {
+                takeover.short_leases.clone_from(&holders);
+                effects.push(Effect::Presence(presence::Event::ShortLeases(holders)));
+            }
+            self.review_plan(now, effects);
+        }
+        // A start may have been ordered since the lapse.
+        if now.presence.held && now.mono.since(now.presence.heard) > self.settings.timing.lease_ms {
+            self.short_lease_lapsed(now, effects);
+        }
+        self.pass_on_lapses(now, effects);
+        self.query_power(now, effects);
+    }
+
+    /// Two-node mode: a request that waits for its delay must not hit a peer that has restarted since.
+    fn withdraw_obsolete_fencing(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        use crate::raft::TwoNodePhase::{Alone, Deciding, Fencing};
+        let Some(takeover) = &mut self.takeover else {
+            return;
+        };
+        let was_fencing =
+            std::mem::replace(&mut takeover.is_fencing_peer, now.two_node == Some(Fencing));
+        if was_fencing && !matches!(now.two_node, Some(Fencing | Deciding | Alone)) {
+            self.on_peer_returned(effects);
+        }
+    }
+
+    /// Reports a lapse to the coordinator once it is long enough to release a resource.
+    fn pass_on_lapses(&self, now: &Now, effects: &mut Vec<Effect>) {
+        if !matches!(self.authority, Authority::Leader(_)) {
+            return;
+        }
+        for proof in &now.presence.lapses {
+            let until = now.mono.min(proof.valid_until);
+            let passed = |since: Option<Mono>| until.0.checked_sub(since?.0);
+            let lapse = coordinator::Lapse {
+                unrenewed_ms: passed(proof.unrenewed_since),
+                expired_ms: passed(proof.expires),
+            };
+            let id = proof.node.to_string();
+            let mut owners = ownership::owners_on(&self.cib, &id);
+            if owners.any(|it| lapse.outlasts(it) || lapse.outlasts_short(it)) {
+                effects.push(Effect::Coordinator(coordinator::Event::Lapsed(
+                    proof.node, lapse,
+                )));
+            }
+        }
+    }
+
+    /// Asks the power devices about suspected nodes; the fencer limits the rate.
+    pub(super) fn query_power(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        if self.takeover.is_none() || !devices::fencing_enabled(&self.cib) {
+            return;
+        }
+        let peers = now.presence.peers.iter();
+        let suspects = peers.filter(|(_, state, _)| *state == PeerState::Suspect { heard: true });
+        let mut suspects: Vec<NodeId> = suspects.map(|(id, ..)| *id).collect();
+        if self.two_node(now) == Some(crate::raft::TwoNodePhase::Together) {
+            suspects.clone_from(&now.presence.unheard);
+        }
+        if let Some(takeover) = &mut self.takeover
+            && now.presence.unheard.is_empty()
+            && std::mem::take(&mut takeover.peer_is_off)
+        {
+            effects.push(Effect::LossTimeout(takeover.loss_ms));
+        }
+        let is_online = |id: NodeId| {
+            coordinator::state_of(&self.cib, id)
+                .is_some_and(|state| NodeState::read(state).is_active())
+        };
+        for member in self
+            .members
+            .iter()
+            .filter(|it| suspects.contains(&it.id) && is_online(it.id))
+        {
+            effects.push(Effect::Fencer(fencer::Event::QueryPower(
+                member.name.clone(),
+            )));
+        }
+    }
+
+    /// A power device reports a node as off, so its fencing need not wait for the loss timeout.
+    pub(super) fn powered_off(&mut self, now: &Now, name: &NodeName, effects: &mut Vec<Effect>) {
+        let Some(id) = self
+            .members
+            .iter()
+            .find(|it| it.name == *name)
+            .map(|it| it.id)
+        else {
+            return;
+        };
+        effects.push(Effect::Presence(presence::Event::PoweredOff(id)));
+        if self.two_node(now).is_some()
+            && now.presence.unheard.contains(&id)
+            && let Some(takeover) = &mut self.takeover
+        {
+            takeover.peer_is_off = true;
+            effects.push(Effect::LossTimeout(0));
+        }
+    }
+
+    /// The leader may be moving these addresses now, although the run lease is still valid.
+    pub(super) fn short_lease_lapsed(&self, now: &Now, effects: &mut Vec<Effect>) {
+        let Some(takeover) = self.takeover.as_ref().filter(|_| !self.keeps(now)) else {
+            return;
+        };
+        let addresses = takeover
+            .planner
+            .local_where(|it| it.short_lease_ms.is_some());
+        if !addresses.is_empty() {
+            let names: Vec<&str> = addresses.iter().map(RscId::as_str).collect();
+            let text = format!("the short lease has lapsed: stopping {}", names.join(", "));
+            effects.push(Effect::Say(tracing::Level::WARN, text));
+            effects.push(Effect::Executor(executor::Event::StopNow(addresses)));
+        }
+    }
+
+    /// Stop budgets have no room for the rest of a start or promotion.
+    pub(super) fn interrupt_starts(&self, now: &Now, effects: &mut Vec<Effect>) {
+        if let Some(takeover) = self.takeover.as_ref().filter(|_| !self.keeps(now)) {
+            let bound = takeover.planner.bound();
+            effects.push(Effect::Executor(executor::Event::Interrupt(bound)));
+        }
+    }
+
+    pub(super) fn on_fencing_history(&mut self, history: &[fencer::Record]) {
+        let pending = &mut self.fencing.pending;
+        pending.retain(|op, _| history.iter().any(|record| record.op == *op));
+        for record in history
+            .iter()
+            .filter(|record| record.completed_ms.is_none())
+        {
+            let boot = boot_of(&self.cib, &record.target).map(str::to_owned);
+            pending
+                .entry(record.op.clone())
+                .or_insert((record.target.clone(), boot));
+        }
+    }
+
+    /// Whether the target has rebooted and rejoined since the operation began. If the device hits
+    /// the new boot after all, that boot becomes unresponsive and is fenced separately.
+    fn has_rebooted(&self, (target, boot): &(NodeName, Option<String>)) -> bool {
+        let boots = boot.as_deref().zip(boot_of(&self.cib, target));
+        boots.is_some_and(|(then, now)| then != now)
+    }
+
+    /// A fencing operation has ended; false if it concerned an earlier boot of its target.
+    pub(super) fn fencing_applies(&mut self, record: &fencer::Record) -> bool {
+        let pending = self.fencing.pending.remove(&record.op);
+        !pending.is_some_and(|it| self.has_rebooted(&it))
+    }
+
+    /// A node is marked lost only after a majority has refused it a lease, so one that is still
+    /// online may be feeding its watchdog.
+    pub(super) fn tell_renewing(&mut self, effects: &mut Vec<Effect>) {
+        let mut renewing = BTreeSet::new();
+        if !self.watchdogs.is_empty() {
+            let online = NodeState::all(&self.cib)
+                .into_iter()
+                .filter(NodeState::is_active);
+            renewing.extend(online.map(|state| NodeName::from(state.name)));
+            for (target, _) in self
+                .fencing
+                .pending
+                .values()
+                .filter(|it| self.has_rebooted(it))
+            {
+                renewing.remove(target);
+            }
+        }
+        if self.fencing.renewing != renewing {
+            self.fencing.renewing.clone_from(&renewing);
+            effects.push(Effect::Fencer(fencer::Event::Renewing(renewing)));
+        }
+    }
+}

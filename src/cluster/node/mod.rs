@@ -1,0 +1,37 @@
+//! The node state machine. It turns each component's effects into commands for the others, locally
+//! and on other nodes, and determines the authority under which this node acts. Both the daemon and
+//! the simulation run it.
+//!
+//! Inputs: effects of the lease module, coordinator, executor and fencer; CIB changes; the Raft
+//! leadership; the time.
+//!
+//! Outputs: events for these components, deadlines for the guard, CIB writes, commands for other
+//! nodes.
+//!
+//! Side effects: none; `daemon::route` performs the effects.
+
+mod types;
+
+mod authority;
+mod claims;
+mod machine;
+
+#[doc(hidden)]
+pub mod convert;
+#[doc(hidden)]
+pub mod devices;
+#[doc(hidden)]
+pub mod reports;
+#[doc(hidden)]
+pub mod stop_plan;
+#[doc(hidden)]
+pub mod stop_rules;
+#[doc(hidden)]
+pub mod two_node;
+
+#[doc(hidden)]
+pub use claims::guarded_targets;
+pub use machine::Machine;
+#[doc(hidden)]
+pub use machine::loss_timeout_ms;
+pub use types::{Effect, Event, Lease, Member, Now, Settings};

@@ -1,0 +1,252 @@
+//! Turns executor reports into writes to the status section: batches them, and separates those
+//! meant only for the coordinator. The coordinator sees a result only as a CIB change.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use super::claims::Claims;
+use super::stop_rules::StopRules;
+use crate::cib::status::node_state::Place;
+use crate::cib::status::record::{self, Counting};
+use crate::cib::{self, Cib, Command};
+use crate::executor::{Event, Execution, Report};
+use crate::terms::{NodeId, NodeName, TransitionKey};
+
+/// The reports in one write.
+#[derive(Debug, Clone)]
+pub struct Batch {
+    place: Place,
+    reports: Vec<Report>,
+    /// For the undertakings in new claims; a remote node makes none.
+    rules: Option<Arc<StopRules>>,
+}
+
+impl Batch {
+    /// Takes the next reports that can be written together from the front of the queue. Returns
+    /// `None` if it is empty.
+    pub fn next(waiting: &mut VecDeque<Report>, me: NodeId, name: &NodeName) -> Option<Self> {
+        Self::next_at(waiting, &Place::new(me, name.clone()))
+    }
+
+    /// Like `next`, for any node, including a remote one.
+    pub fn next_at(waiting: &mut VecDeque<Report>, place: &Place) -> Option<Self> {
+        let mut reports = Vec::new();
+        let mut told = BTreeSet::new();
+        while let Some(report) = waiting.pop_front_if(|next| !hides(next, &told)) {
+            if let Report::Result(execution) = &report {
+                told.insert(execution.op.rsc.clone());
+            }
+            reports.push(report);
+        }
+        (!reports.is_empty()).then(|| Self {
+            place: place.clone(),
+            reports,
+            rules: None,
+        })
+    }
+
+    /// Returns the write for this batch, or `None` if no report affects the CIB. The write is
+    /// rejected if the `node_state` has another incarnation: a late result must not apply to a node
+    /// that has since been fenced or reprobed. // rules/safety S10
+    pub fn command(&self, cib: &Cib, life: Option<u64>) -> Option<Command> {
+        let rules = Counting::of(cib);
+        let place = &self.place;
+        let commands = self.reports.iter().filter_map(|report| {
+            Some(match report {
+                Report::Pending(execution) => record::pending(place, &recorded(execution)),
+                Report::Result(execution) => record::result(place, &recorded(execution), rules),
+                // A recurring operation cancelled implicitly by a stop or promotion keeps its
+                // entry: no action requested the cancellation.
+                Report::Cancelled { by: None, .. } => return None,
+                Report::Cancelled {
+                    op, call_id, key, ..
+                } => record::cancelled(place, op, *call_id, key.as_ref()),
+                Report::Withdrawn { op, key } => record::withdrawn(place, op, key),
+                Report::Forgotten { rsc, .. } => record::forgotten(place, rsc),
+                Report::Known(all) => {
+                    let all: Vec<_> = all.iter().map(recorded).collect();
+                    record::known(place, &all)
+                }
+                Report::NotDone { .. } => return None,
+            })
+        });
+        let claims = Claims {
+            cib,
+            place,
+            incarnation: life,
+            rules: self.rules.as_deref(),
+        };
+        let claims = self
+            .reports
+            .iter()
+            .flat_map(|report| claims.commands(report));
+        let mut commands = flatten(commands.chain(claims).collect());
+        if commands.is_empty() {
+            return None;
+        }
+        if let Some(life) = life {
+            commands.insert(0, record::in_life(place, life));
+        }
+        Some(Command::transaction(commands))
+    }
+
+    /// Returns the executor events that acknowledge the batch's pending entries.
+    pub fn confirmations(&self, written: bool) -> impl Iterator<Item = Event> {
+        self.reports.iter().filter_map(move |report| match report {
+            Report::Pending(execution) if written => Some(Event::PendingWritten(execution.ticket)),
+            Report::Pending(execution) => Some(Event::PendingLost(execution.ticket)),
+            _ => None,
+        })
+    }
+
+    /// Returns the actions whose results are lost if the write is rejected.
+    pub fn unread(&self) -> impl Iterator<Item = (&TransitionKey, String)> {
+        self.reports.iter().filter_map(|report| match report {
+            Report::Result(e) => {
+                Some((&e.key, format!("{}: the cluster rejected its result", e.op)))
+            }
+            _ => None,
+        })
+    }
+}
+
+/// The number of times the node had lost quorum when a report was made, and its incarnation then.
+pub type Life = (u64, Option<u64>);
+
+/// Queue of unwritten reports from one incarnation. Reports of an earlier incarnation are
+/// discarded, since a new one is probed again.
+#[derive(Debug)]
+pub struct Waiting {
+    place: Place,
+    life: Life,
+    reports: VecDeque<Report>,
+    /// The node's current stop rules; none below cluster level 3.
+    pub rules: Option<Arc<StopRules>>,
+}
+
+impl Waiting {
+    pub fn new(me: NodeId, name: &NodeName) -> Self {
+        Self {
+            place: Place::new(me, name.clone()),
+            life: (0, None),
+            reports: VecDeque::new(),
+            rules: None,
+        }
+    }
+
+    /// Returns the incarnation of the current or most recent reports.
+    pub fn life(&self) -> Life {
+        self.life
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.reports.is_empty()
+    }
+
+    /// Queues reports and discards those of another incarnation. Returns the resulting executor
+    /// events.
+    pub fn take(&mut self, life: Life, reports: Vec<Report>) -> Vec<Event> {
+        let lost = match life == self.life {
+            true => Vec::new(),
+            false => self.give_up(),
+        };
+        self.life = life;
+        self.reports.extend(reports);
+        lost
+    }
+
+    /// Discards all queued reports.
+    pub fn give_up(&mut self) -> Vec<Event> {
+        let mut lost = Vec::new();
+        while let Some(batch) = Batch::next_at(&mut self.reports, &self.place) {
+            lost.extend(batch.confirmations(false));
+        }
+        lost
+    }
+
+    /// Returns the next batch and its write, or `None` if no queued report affects the CIB.
+    pub fn next(&mut self, cib: &Cib) -> Option<(Batch, Command)> {
+        loop {
+            let mut batch = Batch::next_at(&mut self.reports, &self.place)?;
+            batch.rules.clone_from(&self.rules);
+            if let Some(command) = batch.command(cib, self.life.1) {
+                return Some((batch, command));
+            }
+        }
+    }
+}
+
+/// Whether a report would hide a result of one of these resources if they were written together.
+fn hides(report: &Report, told: &BTreeSet<crate::terms::RscId>) -> bool {
+    match report {
+        Report::Pending(e) | Report::Result(e) => told.contains(&e.op.rsc),
+        Report::Cancelled { op, .. } | Report::Withdrawn { op, .. } => told.contains(&op.rsc),
+        Report::Forgotten { rsc, .. } => told.contains(rsc),
+        Report::Known(_) => !told.is_empty(),
+        Report::NotDone { .. } => false,
+    }
+}
+
+/// Returns the actions that are complete once reported, regardless of the CIB.
+pub fn done(reports: &[Report]) -> impl Iterator<Item = &TransitionKey> {
+    reports.iter().filter_map(|report| match report {
+        Report::Cancelled {
+            by: Some(by),
+            call_id: None,
+            ..
+        } => Some(by),
+        _ => None,
+    })
+}
+
+/// Returns the actions that will not be executed, with the reasons.
+pub fn not_done(reports: &[Report]) -> impl Iterator<Item = (&TransitionKey, &str)> {
+    reports.iter().filter_map(|report| match report {
+        Report::NotDone { key, why } => Some((key, why.as_str())),
+        _ => None,
+    })
+}
+
+/// Converts an executor result to a CIB history record.
+fn recorded(e: &Execution) -> record::Execution {
+    record::Execution {
+        agent: e.agent.clone(),
+        op: e.op.clone(),
+        key: e.key.clone(),
+        call_id: e.call_id,
+        status: e.status,
+        rc: e.rc,
+        exit_reason: e.exit_reason.clone(),
+        last_rc_change_s: e.last_rc_change_s,
+        exec_ms: e.exec_ms,
+        queue_ms: e.queue_ms,
+        digests: record::Digests {
+            all: e.digests.all.clone(),
+            restart: e.digests.restart.clone(),
+            secure: e.digests.secure.clone(),
+        },
+        feature_set: e.feature_set.clone(),
+        node: e.node.clone(),
+        notify: e.notify.clone(),
+        migrate: e.migrate.clone(),
+        container: e.container.clone(),
+        shutdown_lock: e.shutdown_lock,
+        ignore_failure: e.ignore_failure,
+    }
+}
+
+/// Flattens transactions, which cannot be nested.
+pub fn flatten(commands: Vec<Command>) -> Vec<Command> {
+    commands
+        .into_iter()
+        .flat_map(|command| match command.op {
+            cib::Op::CommitTransaction(inner) => flatten(inner),
+            _ => vec![command],
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod samples;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,151 @@
+//! Tests for report batching and ownership claims.
+
+use super::samples::{execution, result};
+use super::*;
+use crate::cib::apply;
+use crate::terms::RscId;
+
+fn forgotten(rsc: &str) -> Report {
+    Report::Forgotten {
+        rsc: RscId::from(rsc),
+        by: execution("a_delete_0", 0).key,
+    }
+}
+
+fn sizes(reports: Vec<Report>) -> Vec<usize> {
+    let mut waiting = reports.into();
+    let name = NodeName::from("h1");
+    let batches = std::iter::from_fn(|| Batch::next(&mut waiting, NodeId(1), &name));
+    batches.map(|batch| batch.reports.len()).collect()
+}
+
+#[test]
+fn a_result_is_never_written_together_with_what_hides_it() {
+    assert_eq!(
+        sizes(vec![result("a_start_0", 0), result("b_start_0", 0)]),
+        [2],
+        "other resources share a write"
+    );
+    assert_eq!(
+        sizes(vec![result("a_monitor_0", 0), forgotten("a")]),
+        [1, 1]
+    );
+    assert_eq!(sizes(vec![forgotten("a"), result("a_monitor_0", 0)]), [2]);
+    assert_eq!(
+        sizes(vec![result("a_monitor_5", 1), result("a_monitor_7", 1)]),
+        [1, 1],
+        "both are the last failure"
+    );
+    assert_eq!(
+        sizes(vec![result("a_stop_0", 0), Report::Known(Vec::new())]),
+        [1, 1]
+    );
+}
+
+#[test]
+fn every_result_shows_in_some_version_of_the_document() {
+    let mut waiting = VecDeque::from([
+        result("a_monitor_0", 7),
+        forgotten("a"),
+        result("a_monitor_0", 0),
+    ]);
+    let name = NodeName::from("h1");
+    let mut cib = Cib::empty();
+    let mut seen = Vec::new();
+    while let Some(batch) = Batch::next(&mut waiting, NodeId(1), &name) {
+        let applied = apply(
+            &cib,
+            &batch.command(&cib, None).expect("something to write"),
+        );
+        applied.answer.expect("it is accepted");
+        cib = applied.cib;
+        let entry = cib.root().find_id("a_last_0");
+        seen.push(entry.and_then(|op| op.get("rc-code")).map(str::to_owned));
+    }
+    assert_eq!(seen, [Some("7".to_owned()), Some("0".to_owned())]);
+}
+
+#[test]
+fn unexecuted_action_is_not_written_to_cib() {
+    let key = execution("a_start_0", 0).key;
+    let why = "a_start_0: leaves".to_owned();
+    let reports = vec![Report::NotDone { key, why }];
+    assert_eq!(not_done(&reports).count(), 1);
+    let name = NodeName::from("h1");
+    let batch = Batch::next(&mut reports.into(), NodeId(1), &name).expect("a batch");
+    assert!(batch.command(&Cib::empty(), None).is_none());
+}
+
+#[test]
+fn result_of_earlier_incarnation_is_rejected() {
+    let entry = |life: &str| {
+        let text = format!(
+            r#"<cib><configuration/><status><node_state id="1" uname="h1" incarnation="{life}"/></status></cib>"#
+        );
+        Cib::parse(&text, &crate::xml::Limits::default()).expect("a CIB")
+    };
+    let name = NodeName::from("h1");
+    let mut waiting = VecDeque::from([result("a_start_0", 0)]);
+    let batch = Batch::next(&mut waiting, NodeId(1), &name).expect("a batch");
+    let write = |cib: &Cib| apply(cib, &batch.command(cib, Some(7)).expect("a write"));
+    let same = write(&entry("7"));
+    same.answer.expect("it is taken");
+    assert!(same.cib.root().find_id("a_last_0").is_some());
+    let later = entry("8");
+    let refused = write(&later);
+    assert!(refused.answer.is_err());
+    assert_eq!(refused.cib.root(), later.root());
+    let mut dead = same.cib.root().clone();
+    let states = dead.child_mut("status").expect("a status").children_mut();
+    states.for_each(|state| state.set("fenced-incarnation", "7"));
+    assert!(write(&Cib::new(dead)).answer.is_err(), "it was fenced");
+}
+
+/// The entry of resource `a` on node 1 after these reports: whether it is promoted, pending, and failed to stop.
+fn claim_after(reports: Vec<Report>) -> Option<(bool, bool, bool)> {
+    let mut cib = Cib::empty();
+    for report in reports {
+        let batch = Batch::next(&mut [report].into(), NodeId(1), &"h1".into());
+        let command = batch
+            .and_then(|it| it.command(&cib, None))
+            .expect("a write");
+        let applied = apply(&cib, &command);
+        applied.answer.expect("it is accepted");
+        cib = applied.cib;
+    }
+    let owner = crate::coordinator::ownership::find(&cib, "1", "a")?;
+    Some((owner.is_promoted(), owner.is_pending(), owner.stop_failed()))
+}
+
+#[test]
+fn a_claim_precedes_the_start_and_only_a_stop_or_probe_ends_it() {
+    let pending = |op| Report::Pending(execution(op, 193));
+    let after = |more: Vec<Report>| claim_after([vec![pending("a_start_0")], more].concat());
+    assert_eq!(after(vec![]), Some((false, true, false)));
+    assert_eq!(
+        after(vec![result("a_start_0", 1), forgotten("a")]),
+        Some((false, false, false))
+    );
+    assert_eq!(
+        after(vec![pending("a_promote_0")]),
+        Some((true, true, false))
+    );
+    assert_eq!(
+        after(vec![pending("a_promote_0"), result("a_demote_0", 1)]),
+        Some((true, true, false))
+    );
+    assert_eq!(
+        after(vec![pending("a_promote_0"), result("a_demote_0", 0)]),
+        Some((false, false, false))
+    );
+    assert_eq!(
+        after(vec![result("a_stop_0", 1)]),
+        Some((false, false, true))
+    );
+    assert_eq!(after(vec![result("a_stop_0", 0)]), None);
+    assert_eq!(after(vec![result("a_monitor_0", 7)]), None);
+    assert_eq!(
+        claim_after(vec![result("a_monitor_0", 8)]),
+        Some((true, false, false))
+    );
+}

@@ -1,0 +1,175 @@
+//! The stop plan that a node's guard enforces, and its counterpart in the ownership record. Pure.
+//!
+//! The majority relies on the recorded undertakings, so the guard's plan is at least as strict as
+//! every undertaking that is recorded or being written. A stricter one takes effect before it is
+//! written, a weaker one after.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::stop_rules::{LocalResources, StopRules};
+use crate::cib::{Cib, Command};
+use crate::coordinator::ownership::{self, OnLoss, Undertaking};
+use crate::terms::RscId;
+
+/// What the guard does with one resource.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StopStep {
+    /// The action and its deadline.
+    pub undertaking: Undertaking,
+    /// Resources that stop before it.
+    pub after: Vec<RscId>,
+    /// Timeout of its demote operation.
+    pub demote_ms: u64,
+    /// Timeout of its stop operation.
+    pub stop_ms: u64,
+    /// It is migrating to this node and may arrive after any stop, so only a reset ends it.
+    #[serde(default)]
+    pub is_incoming: bool,
+    /// It was derived from a CIB that may lag behind the record, so it must not weaken a step that
+    /// the guard has from an earlier daemon.
+    #[serde(default)]
+    pub is_provisional: bool,
+}
+
+impl StopStep {
+    /// The step that applies when this one arrives after `earlier`.
+    pub fn following(mut self, earlier: Option<&Self>) -> Self {
+        if let Some(earlier) = earlier.filter(|_| self.is_provisional) {
+            self.undertaking = self.undertaking.strictest(earlier.undertaking);
+            self.is_incoming |= earlier.is_incoming;
+        }
+        self
+    }
+}
+
+/// The steps by resource, without instance numbers.
+pub type StopPlan = BTreeMap<RscId, StopStep>;
+
+/// Keeps plan and record in line with the rules and with what runs on the node.
+#[derive(Debug, Default)]
+pub(super) struct Planner {
+    pub(super) rules: Arc<StopRules>,
+    pub(super) local: LocalResources,
+    pub(super) plan: Arc<StopPlan>,
+    /// Undertakings that were proposed and may have been committed, by resource.
+    unconfirmed: BTreeMap<RscId, Undertaking>,
+    is_writing: bool,
+    /// The local CIB has shown this daemon's join, and so everything that earlier daemons recorded.
+    /// After a restart the log is applied only up to the commit index that had reached the disk.
+    pub(super) has_caught_up: bool,
+}
+
+impl Planner {
+    /// Recomputes the plan; true if it changed.
+    pub(super) fn review(&mut self, cib: &Cib, node_id: &str) -> bool {
+        let wanted = self.rules.undertakings(&self.local);
+        let mut recorded: BTreeMap<RscId, Undertaking> = BTreeMap::new();
+        let mut incoming = BTreeSet::new();
+        for owner in ownership::owners_on(cib, node_id) {
+            if owner.is_incoming() {
+                incoming.insert(owner.base());
+            }
+            if let Some(new) = owner.undertaking() {
+                let entry = recorded.entry(owner.base().into());
+                entry
+                    .and_modify(|it| *it = it.strictest(new))
+                    .or_insert(new);
+            }
+        }
+        let mut plan = StopPlan::new();
+        for (id, rule) in &self.rules.rules {
+            // Without an entry, a claim with the initial undertaking may be in flight.
+            let relied_on = recorded
+                .remove(id)
+                .or_else(|| self.rules.initial(id.as_str()));
+            let all = [
+                relied_on,
+                wanted.get(id).copied(),
+                self.unconfirmed.get(id).copied(),
+            ];
+            let step = |undertaking| StopStep {
+                undertaking,
+                after: rule.after.iter().cloned().collect(),
+                demote_ms: rule.demote_ms,
+                stop_ms: rule.stop_ms,
+                is_incoming: incoming.contains(id.as_str()),
+                is_provisional: !self.has_caught_up,
+            };
+            let strictest = all.into_iter().flatten().reduce(Undertaking::strictest);
+            plan.extend(strictest.map(|it| (id.clone(), step(it))));
+        }
+        // Resources that have left the configuration keep their last undertaking.
+        for (id, undertaking) in recorded {
+            let step = StopStep {
+                undertaking,
+                after: Vec::new(),
+                demote_ms: undertaking.budget_ms,
+                stop_ms: undertaking.budget_ms,
+                is_incoming: false,
+                is_provisional: !self.has_caught_up,
+            };
+            plan.insert(id, step);
+        }
+        let changed = *self.plan != plan;
+        if changed {
+            self.plan = Arc::new(plan);
+        }
+        changed
+    }
+
+    /// The writes that bring the record up to date, one batch at a time. Call it after [`Self::review`].
+    pub(super) fn updates(&mut self, cib: &Cib, node_id: &str) -> Vec<Command> {
+        if self.is_writing {
+            return Vec::new();
+        }
+        let wanted = self.rules.undertakings(&self.local);
+        let earlier = std::mem::take(&mut self.unconfirmed);
+        let mut commands = Vec::new();
+        for owner in ownership::owners_on(cib, node_id) {
+            // The guard can stop only what the executor has told it about.
+            let is_guarded = self.local.contains_key(&RscId::from(owner.resource()));
+            let id = RscId::from(owner.base());
+            let is_expected = self.plan.get(&id).is_some_and(|step| step.is_incoming);
+            if is_expected && owner.is_incoming() && !owner.resets_on_loss() {
+                commands.push(owner.promise_reset());
+            }
+            let Some(wanted) = wanted.get(&id).copied().filter(|_| is_guarded) else {
+                continue;
+            };
+            let earlier = earlier.get(&id).copied();
+            if owner.undertaking() != Some(wanted) || earlier.is_some() {
+                self.unconfirmed
+                    .insert(id, earlier.map_or(wanted, |it| it.strictest(wanted)));
+                let key = ownership::key(node_id, owner.resource());
+                commands.push(ownership::update(wanted.written_to(key)));
+            }
+        }
+        self.is_writing = !commands.is_empty();
+        commands
+    }
+
+    /// The last batch has ended. After an error it may still have been committed.
+    pub(super) fn written(&mut self, is_committed: bool) {
+        self.is_writing = false;
+        if is_committed {
+            self.unconfirmed.clear();
+        }
+    }
+
+    /// The local resources whose step meets a condition.
+    pub(super) fn local_where(&self, meets: impl Fn(Undertaking) -> bool) -> Vec<RscId> {
+        let step = |id: &RscId| self.plan.get(&RscId::from(id.base()));
+        let meets = |id: &&RscId| step(id).is_some_and(|step| meets(step.undertaking));
+        self.local.keys().filter(meets).cloned().collect()
+    }
+
+    /// The resources that the node must stop or demote when its lease ends.
+    pub(super) fn bound(&self) -> Vec<RscId> {
+        let bound = |step: &StopStep| step.undertaking.on_loss <= OnLoss::Demote;
+        let steps = self.plan.iter().filter(|(_, step)| bound(step));
+        steps.map(|(id, _)| id.clone()).collect()
+    }
+}

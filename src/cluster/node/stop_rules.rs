@@ -1,0 +1,388 @@
+//! What the configuration says a node must do with each resource when its lease ends, and how long
+//! that may take. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::cib::{Cib, upgrade};
+use crate::coordinator::ownership::{OnLoss, Undertaking};
+use crate::graph;
+use crate::policy::constraints::{self, Constraints, OrderEnd, OrderItem};
+use crate::policy::facts::{self, Facts, QuorumPolicy, Rsc};
+use crate::policy::{Input, RscIdx, Task};
+use crate::seeded::{Bug, seeded};
+use crate::terms::{NodeName, RscId, Verb, span};
+
+/// The meta attribute that sets the time for a clean stop of a contained resource.
+const STOP_GRACE: &str = "stop-grace";
+const DEFAULT_GRACE_MS: u64 = 2_000;
+/// The end of each budget is reserved for killing what is left.
+pub const KILL_MS: u64 = 200;
+/// The time for removing one address, and for each further one on the node.
+const ADDRESS_MS: (u64, u64) = (140, 10);
+
+/// Agents whose resources are kernel state or children of another daemon, whatever helper
+/// processes they leave in our cgroup.
+pub const NEVER_CONTAINED: [&str; 17] = [
+    "docker",
+    "docker-compose",
+    "drbd",
+    "exportfs",
+    "Filesystem",
+    "iSCSILogicalUnit",
+    "iSCSITarget",
+    "LVM",
+    "LVM-activate",
+    "lxc",
+    "mdraid",
+    "nfsserver",
+    "podman",
+    "Raid1",
+    "VirtualDomain",
+    "Xen",
+    "ZFS",
+];
+
+/// The resources that may run on a node, each with whether its processes are in a cgroup that can be killed.
+pub type LocalResources = BTreeMap<RscId, bool>;
+
+/// What besides the configuration decides the rules of a node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Protection {
+    /// Whether a fence device proves the node's loss. Recovery then waits for no stop budget, so
+    /// nothing is killed early.
+    pub(crate) has_device: bool,
+    /// Length of the short lease, where it is in use.
+    pub(crate) short_lease_ms: Option<u64>,
+}
+
+/// How a resource can be forced to stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Containment {
+    /// A virtual IP address: removing it takes milliseconds.
+    Address,
+    /// By killing it.
+    Always,
+    /// By killing it, if the executor has observed that its cgroup holds the service.
+    IfObserved,
+    /// Only by its agent.
+    Never,
+}
+
+/// The rule for one primitive; the instances of a clone share it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Rule {
+    on_loss: OnLoss,
+    containment: Containment,
+    grace_ms: u64,
+    pub(super) demote_ms: u64,
+    pub(super) stop_ms: u64,
+    /// The total timeout of the notifications around demote and stop.
+    notify_ms: u64,
+    /// Whether it is an address with no tie to a resource that must wait for the run lease.
+    is_independent: bool,
+    /// Resources that stop before it.
+    pub(super) after: BTreeSet<RscId>,
+}
+
+/// The rules of one node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StopRules {
+    pub(super) rules: BTreeMap<RscId, Rule>,
+    /// Each resource comes after those that stop before it.
+    order: Vec<RscId>,
+    short_lease_ms: Option<u64>,
+    /// When a time-based rule may change them, in seconds since 1970.
+    pub(super) recheck_by: Option<i64>,
+}
+
+impl StopRules {
+    /// Evaluates the configuration for one node.
+    pub(crate) fn read(cib: &Cib, input: &Input, node: &NodeName, protection: Protection) -> Self {
+        let mut root = upgrade::understood(cib.root());
+        for state in root.child_or_new("status").children_mut() {
+            state.retain_children(|part| !part.is("lrm"));
+        }
+        let facts = facts::read(&root, input);
+        let constraints = constraints::read(&facts, &root);
+        let in_maintenance = facts
+            .nodes
+            .iter()
+            .any(|it| it.name == *node && it.maintenance);
+        let mut rules = BTreeMap::new();
+        for index in facts.rscs.indexes() {
+            let rsc = &facts.rscs[index];
+            if rsc.is_primitive() && !rsc.flags.fence_device && !rsc.flags.connection {
+                let entry = rules.entry(name(rsc));
+                entry.or_insert_with(|| rule(&facts, index, in_maintenance, protection));
+            }
+        }
+        add_orderings(&facts, &constraints, &mut rules);
+        find_independent(&facts, &constraints, &mut rules);
+        Self {
+            order: sorted(&mut rules),
+            rules,
+            short_lease_ms: protection.short_lease_ms,
+            recheck_by: facts.recheck_by(),
+        }
+    }
+
+    /// The undertaking for a resource that is about to start: nothing is known to be contained, and
+    /// nothing that depends on it runs yet.
+    pub(crate) fn initial(&self, resource: &str) -> Option<Undertaking> {
+        let rule = self.rules.get(&RscId::from(resource))?;
+        Some(self.undertaking(rule, rule.own_ms(false), 1))
+    }
+
+    /// The undertaking for each resource that may run on the node. Times add up along the ordering chain.
+    pub(crate) fn undertakings(&self, local: &LocalResources) -> BTreeMap<RscId, Undertaking> {
+        let mut contained: BTreeMap<&str, bool> = BTreeMap::new();
+        for (id, is_contained) in local {
+            *contained.entry(id.base()).or_insert(true) &= is_contained;
+        }
+        let is_address = |id: &&RscId| self.rules[*id].containment == Containment::Address;
+        let addresses = self
+            .order
+            .iter()
+            .filter(|id| contained.contains_key(id.as_str()));
+        let addresses = addresses.filter(is_address).count();
+        let mut done_by: BTreeMap<&RscId, u64> = BTreeMap::new();
+        let mut undertakings = BTreeMap::new();
+        for id in &self.order {
+            let rule = &self.rules[id];
+            let before = rule.after.iter().filter_map(|other| done_by.get(other));
+            let mut end = before.copied().max().unwrap_or(0);
+            if let Some(is_contained) = contained.get(id.as_str()) {
+                end += rule.own_ms(*is_contained);
+                undertakings.insert(id.clone(), self.undertaking(rule, end, addresses));
+            }
+            done_by.insert(id, end);
+        }
+        undertakings
+    }
+
+    fn undertaking(&self, rule: &Rule, done_by_ms: u64, addresses: usize) -> Undertaking {
+        let is_short = rule.is_independent && rule.on_loss == OnLoss::Stop;
+        let short_lease_ms = self.short_lease_ms.filter(|_| is_short);
+        // Under the short lease all addresses are removed at once.
+        let done_by_ms = short_lease_ms.map_or(done_by_ms, |_| ADDRESS_MS.0);
+        let crowd_ms = match rule.containment {
+            Containment::Address => ADDRESS_MS.1 * addresses as u64,
+            _ => 0,
+        };
+        Undertaking {
+            on_loss: rule.on_loss,
+            budget_ms: done_by_ms + crowd_ms + KILL_MS,
+            short_lease_ms,
+        }
+    }
+}
+
+impl Rule {
+    /// How long the resource itself may take.
+    fn own_ms(&self, is_contained: bool) -> u64 {
+        let timeouts = match self.on_loss {
+            OnLoss::Stop => self.demote_ms + self.stop_ms + self.notify_ms,
+            OnLoss::Demote => self.demote_ms + self.notify_ms,
+            OnLoss::Keep | OnLoss::Ignore => return 0,
+        };
+        match self.containment {
+            Containment::Address => ADDRESS_MS.0,
+            Containment::Always => timeouts.min(self.grace_ms),
+            Containment::IfObserved if is_contained || seeded(Bug::AllContained) => {
+                timeouts.min(self.grace_ms)
+            }
+            Containment::IfObserved | Containment::Never => timeouts,
+        }
+    }
+}
+
+fn name(rsc: &Rsc) -> RscId {
+    rsc.id.base().into()
+}
+
+/// Builds one resource's rule. `freeze` and `ignore` are not handled here: they apply to the whole
+/// node, through its lease-expiry policy.
+fn rule(facts: &Facts, index: RscIdx, in_maintenance: bool, protection: Protection) -> Rule {
+    let rsc = &facts.rscs[index];
+    let timeout = |verb: Verb| {
+        facts
+            .op_meta(index, None, &graph::Task::Resource(verb), 0)
+            .timeout_ms
+    };
+    let demotes = facts.options.no_quorum_policy == QuorumPolicy::Demote;
+    let on_loss = if (in_maintenance || !rsc.flags.managed) && !seeded(Bug::UnmanagedStopped) {
+        OnLoss::Keep
+    } else if rsc
+        .meta
+        .get("requires")
+        .is_some_and(|it| it.eq_ignore_ascii_case("nothing"))
+    {
+        OnLoss::Ignore
+    } else if demotes && rsc.flags.promotable {
+        OnLoss::Demote
+    } else {
+        OnLoss::Stop
+    };
+    let kind = &*rsc.agent.kind;
+    let containment = if protection.has_device || NEVER_CONTAINED.contains(&kind) {
+        Containment::Never
+    } else if matches!(kind, "IPaddr" | "IPaddr2") {
+        Containment::Address
+    } else if rsc.agent.provider.as_deref() == Some("systole") {
+        Containment::Always
+    } else {
+        Containment::IfObserved
+    };
+    // An unreadable value was probably meant to give the resource more time: no early kill.
+    let grace = rsc.meta.get(STOP_GRACE);
+    let grace = grace.map(|text| span::parse_ms(text).unwrap_or(u64::MAX));
+    let rounds = 2 * u64::from(rsc.flags.notify) * (1 + u64::from(rsc.flags.promotable));
+    Rule {
+        on_loss,
+        containment,
+        grace_ms: grace.unwrap_or(DEFAULT_GRACE_MS),
+        demote_ms: if rsc.flags.promotable {
+            timeout(Verb::Demote)
+        } else {
+            0
+        },
+        stop_ms: timeout(Verb::Stop),
+        notify_ms: if rounds > 0 {
+            rounds * timeout(Verb::Notify)
+        } else {
+            0
+        },
+        is_independent: containment == Containment::Address && !is_cloned(facts, index),
+        after: BTreeSet::new(),
+    }
+}
+
+fn is_cloned(facts: &Facts, rsc: RscIdx) -> bool {
+    let root = &facts.rscs[facts.root_of(rsc)];
+    root.clone_facts().is_some() || root.bundle().is_some()
+}
+
+fn primitives(facts: &Facts, rsc: RscIdx) -> BTreeSet<RscId> {
+    let leaves = facts.leaves(rsc).into_iter();
+    leaves.map(|leaf| name(&facts.rscs[leaf])).collect()
+}
+
+fn pairs(constraints: &Constraints) -> impl Iterator<Item = &constraints::Ordering> {
+    constraints.orderings.iter().filter_map(|item| match item {
+        OrderItem::Pair(pair) => Some(pair),
+        OrderItem::Unfencing(_) | OrderItem::Load(_) => None,
+    })
+}
+
+/// Orderings between stops and demotions, configured or implied by a group.
+fn add_orderings(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<RscId, Rule>) {
+    let going_down = |end: OrderEnd| match end {
+        OrderEnd::Task(rsc, task) if matches!(task.folded(), Task::STOP | Task::DEMOTE) => {
+            Some(rsc)
+        }
+        _ => None,
+    };
+    for pair in pairs(constraints) {
+        let (Some(first), Some(then)) = (going_down(pair.first), going_down(pair.then)) else {
+            continue;
+        };
+        let (first, then) = (primitives(facts, first), primitives(facts, then));
+        // A collective's own stop, and orderings among the instances of a clone.
+        if !first.is_disjoint(&then) {
+            continue;
+        }
+        for id in &then {
+            if let Some(rule) = rules.get_mut(id) {
+                rule.after.extend(first.iter().cloned());
+            }
+        }
+    }
+}
+
+/// Addresses lose their independence through a tie to any other resource, directly or by way of
+/// another address. Following a plain anonymous clone is no such tie: that already runs elsewhere.
+fn find_independent(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<RscId, Rule>) {
+    let is_plain_clone = |rsc: RscIdx| {
+        let root = &facts.rscs[facts.root_of(rsc)];
+        root.clone_facts().is_some() && !root.flags.unique && !root.flags.promotable
+    };
+    let mut ties: Vec<BTreeSet<RscId>> = facts
+        .top
+        .iter()
+        .map(|top| primitives(facts, *top))
+        .collect();
+    let mut tie = |dependent: RscIdx, primary: RscIdx| {
+        if facts.root_of(dependent) != facts.root_of(primary) && !is_plain_clone(primary) {
+            ties.push(&primitives(facts, dependent) | &primitives(facts, primary));
+        }
+    };
+    for colocation in constraints.colocations.iter() {
+        tie(colocation.dependent, colocation.primary);
+    }
+    let mut gated = BTreeSet::new();
+    for pair in pairs(constraints) {
+        match (pair.first, pair.then) {
+            (OrderEnd::Task(first, task), OrderEnd::Task(then, _)) => match task.folded() {
+                Task::STOP | Task::DEMOTE => tie(first, then),
+                Task::START | Task::PROMOTE => tie(then, first),
+                _ => {}
+            },
+            (OrderEnd::Task(rsc, _), _) | (_, OrderEnd::Task(rsc, _)) => {
+                gated.extend(primitives(facts, rsc));
+            }
+            _ => {}
+        }
+    }
+    loop {
+        let is_tied = |id: &RscId| rules.get(id).is_none_or(|rule| !rule.is_independent);
+        let spoilt = ties.extract_if(.., |tie| tie.iter().any(is_tied));
+        let spoilt: Vec<RscId> = spoilt.flatten().chain(std::mem::take(&mut gated)).collect();
+        if spoilt.is_empty() {
+            return;
+        }
+        for id in spoilt {
+            rules
+                .entry(id)
+                .and_modify(|rule| rule.is_independent = false);
+        }
+    }
+}
+
+/// Sorts topologically. Orderings in or after a cycle are dropped, so that everything does stop.
+fn sorted(rules: &mut BTreeMap<RscId, Rule>) -> Vec<RscId> {
+    let known: BTreeSet<RscId> = rules.keys().cloned().collect();
+    let mut followers: BTreeMap<RscId, Vec<RscId>> = BTreeMap::new();
+    let mut open = BTreeMap::new();
+    for (id, rule) in rules.iter_mut() {
+        rule.after.retain(|other| known.contains(other));
+        open.insert(id.clone(), rule.after.len());
+        for other in &rule.after {
+            followers.entry(other.clone()).or_default().push(id.clone());
+        }
+    }
+    let mut order: Vec<RscId> = open
+        .extract_if(.., |_, n| *n == 0)
+        .map(|(id, _)| id)
+        .collect();
+    let mut next = 0;
+    while let Some(id) = order.get(next) {
+        next += 1;
+        for follower in followers.remove(id).unwrap_or_default() {
+            open.entry(follower.clone()).and_modify(|n| *n -= 1);
+            if open.get(&follower) == Some(&0) {
+                open.remove(&follower);
+                order.push(follower);
+            }
+        }
+    }
+    for id in open.keys() {
+        if let Some(rule) = rules.get_mut(id) {
+            rule.after.retain(|other| !open.contains_key(other));
+        }
+    }
+    order.extend(open.into_keys());
+    order
+}
+
+#[cfg(test)]
+mod tests;

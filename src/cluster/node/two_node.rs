@@ -1,0 +1,163 @@
+//! Two-node mode without a witness. Raft requests fencing of the peer and the fencer performs it.
+//! Local resources keep running until that is decided, and the coordinator is then told how the
+//! loss was proven.
+
+use crate::cib::Cib;
+use crate::coordinator;
+use crate::fencer;
+use crate::graph::Task;
+use crate::policy;
+use crate::raft::TwoNodePhase as Phase;
+use crate::terms::{NodeId, NodeName};
+use crate::xml::Element;
+
+use super::devices;
+
+/// The client name that Raft uses with the fencer.
+const CLIENT: &str = "two-node";
+/// Fencing delay in milliseconds that lets the former leader win a fence race, unless the
+/// configuration sets its own delays. It must exceed the time that a real device takes to log in
+/// and cut the power.
+const HEAD_START_MS: u64 = 10_000;
+/// Default fencing timeout, in milliseconds.
+const USUAL_MS: u64 = 60_000;
+
+/// Builds the fencing request that the policy engine would schedule if the peer were lost,
+/// including its delay.
+pub(crate) fn request(
+    cib: &Cib,
+    input: &policy::Input,
+    peer: NodeId,
+    name: &NodeName,
+    (number, led): (u64, bool),
+) -> fencer::Request {
+    let lost = coordinator::without(cib, peer);
+    let graph = policy::schedule(lost.root(), input).graph;
+    let wanted = graph
+        .synapses
+        .iter()
+        .map(|synapse| &synapse.action)
+        .find(|a| a.task == Task::Fence && a.node.as_ref().is_some_and(|n| n.name == *name));
+    let meta = |name| wanted.and_then(|action| action.meta(name));
+    let action = wanted.and_then(|action| action.fencing_op());
+    let delay_ms = match crate::terms::span::ms_or_zero(meta("priority_fencing_delay")) {
+        0 if led && !race_is_decided(cib) => HEAD_START_MS,
+        ms => ms,
+    };
+    fencer::Request {
+        term: None,
+        target: name.clone(),
+        action: action.unwrap_or(fencer::Action::Reboot),
+        timeout_ms: match graph.fencing_timeout.ms {
+            0 => USUAL_MS,
+            ms => ms,
+        },
+        delay: match delay_ms {
+            0 => fencer::Delay::None,
+            ms => fencer::Delay::Add(ms),
+        },
+        client: CLIENT.into(),
+        allow_self: false,
+        tag: format!("{CLIENT}-{number}"),
+        tolerance_ms: 0,
+    }
+}
+
+/// Whether the configuration sets delays that decide a fence race. // rules/cluster §16.4
+fn race_is_decided(cib: &Cib) -> bool {
+    let by_priority = devices::option(cib, &["priority-fencing-delay"]);
+    let named = |pair: &Element| {
+        let name = pair.get("name").unwrap_or_default();
+        matches!(name, "pcmk_delay_base" | "pcmk_delay_max")
+    };
+    crate::terms::span::ms_or_zero(by_priority.as_deref()) > 0
+        || cib
+            .section("resources")
+            .into_iter()
+            .flat_map(Element::descendants)
+            .filter(|e| e.is("primitive") && e.get("class") == Some("stonith"))
+            .flat_map(Element::descendants)
+            .any(|e| e.is("nvpair") && named(e))
+}
+
+/// Returns the result of fencing that Raft requested: the request number, the delegate or error,
+/// and whether it was confirmed manually. Returns `None` for other clients' requests.
+pub fn ended(
+    request: &fencer::Request,
+    outcome: &fencer::Outcome,
+) -> Option<(u64, Result<String, String>, bool)> {
+    let number = request.tag.strip_prefix(CLIENT)?;
+    let number = number.strip_prefix('-')?.parse().ok()?;
+    let by = outcome.delegate.as_deref();
+    let result = match &outcome.result {
+        Ok(()) => Ok(by.unwrap_or("a fence device").to_owned()),
+        Err(why) => Err(why.to_string()),
+    };
+    Some((number, result, by == Some(fencer::A_HUMAN)))
+}
+
+/// Whether a node keeps its resources running without a lease: while it is unknown which of the two
+/// nodes is down, and as the only voter. The peer takes over nothing before it has fenced this
+/// node.
+pub(crate) fn goes_on(phase: Phase) -> bool {
+    matches!(
+        phase,
+        Phase::Together | Phase::Fencing | Phase::Deciding | Phase::Alone
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::xml::Limits;
+
+    fn cib(options: &str, device: &str) -> Cib {
+        let node = |id: u8, name: &str| {
+            format!(
+                "<node_state id=\"{id}\" uname=\"{name}\" in_ccm=\"1\" crmd=\"1\" join=\"member\" expected=\"member\">\
+                 <lrm id=\"{id}\"><lrm_resources/></lrm></node_state>"
+            )
+        };
+        let text = format!(
+            "<cib have-quorum=\"1\" dc-uuid=\"1\"><configuration><crm_config><cluster_property_set id=\"o\">\
+             <nvpair id=\"s\" name=\"stonith-enabled\" value=\"true\"/>{options}</cluster_property_set></crm_config>\
+             <nodes><node id=\"1\" uname=\"h1\"/><node id=\"2\" uname=\"h2\"/></nodes><resources>\
+             <primitive id=\"f\" class=\"stonith\" type=\"fence_hook\">{device}</primitive></resources><constraints/>\
+             </configuration><status>{}{}</status></cib>",
+            node(1, "h1"),
+            node(2, "h2"),
+        );
+        Cib::parse(text, &Limits::default()).expect("the test's XML is right")
+    }
+
+    fn asked(cib: &Cib, led: bool) -> fencer::Request {
+        request(
+            cib,
+            &policy::Input::at(1_700_000_000),
+            NodeId(2),
+            &"h2".into(),
+            (7, led),
+        )
+    }
+
+    #[test]
+    fn former_leader_fences_first_unless_delays_are_configured() {
+        let plain = cib("", "");
+        assert_eq!(asked(&plain, false).delay, fencer::Delay::None);
+        let later = asked(&plain, true);
+        assert_eq!(later.delay, fencer::Delay::Add(HEAD_START_MS));
+        assert_eq!(later.tag, "two-node-7");
+        let by_device = "<instance_attributes id=\"i\"><nvpair id=\"d\" name=\"pcmk_delay_base\" value=\"2s\"/>\
+                         </instance_attributes>";
+        assert_eq!(asked(&cib("", by_device), true).delay, fencer::Delay::None);
+    }
+
+    #[test]
+    fn peer_fencing_uses_configured_action_and_timeout() {
+        let off = "<nvpair id=\"a\" name=\"stonith-action\" value=\"off\"/>\
+                   <nvpair id=\"t\" name=\"stonith-timeout\" value=\"33s\"/>";
+        let request = asked(&cib(off, ""), false);
+        assert_eq!(request.action, fencer::Action::Off);
+        assert_eq!(request.timeout_ms, 33_000);
+    }
+}

@@ -1,0 +1,276 @@
+//! The lease thread, with its own connections (`links.rs`) and timers. It shares only channels with
+//! the rest of the daemon, so that a busy daemon does not lose its lease.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use rustls::pki_types::ServerName;
+use tokio::sync::{mpsc, watch};
+
+use super::codec::{Answered, Asked};
+use super::lease_store::Notebook;
+use super::links::{self, Entrances};
+use super::machine::Machine;
+use super::paths::Paths;
+use super::quorum_lease::{Note, Roll};
+use super::tcp_probe;
+use super::timing::Timing;
+use super::types::{Effect, Event, View};
+use crate::clock::Mono;
+use crate::counts;
+use crate::process::cannot_listen;
+use crate::terms::{NodeId, Term};
+
+/// How long connections made with the previous certificate are used alongside the new ones.
+pub const OVERLAP_MS: u64 = 2_000;
+/// Retry interval after a failed note write.
+const NOTE_AGAIN: Duration = Duration::from_secs(1);
+/// Capacity of the event queue. The daemon waits when it is full.
+const QUEUE: usize = 256;
+
+/// TLS configuration and peer authentication.
+#[derive(Clone)]
+pub struct Tls {
+    /// Returns the current configuration for incoming connections.
+    pub server: Arc<dyn Fn() -> Arc<rustls::ServerConfig> + Send + Sync>,
+    /// Returns the current configuration for outgoing connections.
+    pub client: Arc<dyn Fn() -> Arc<rustls::ClientConfig> + Send + Sync>,
+    /// The server name in peers' certificates.
+    pub server_name: ServerName<'static>,
+    /// Maps a verified certificate to its node. Returns `None` if the node has a newer certificate.
+    pub peer_of: Arc<dyn Fn(&[u8]) -> Option<NodeId> + Send + Sync>,
+    /// Changes whenever the result of `peer_of` may change.
+    pub revision: Arc<dyn Fn() -> u64 + Send + Sync>,
+    /// Changes when this node gets a new certificate and must reconnect.
+    pub round: Arc<dyn Fn() -> u64 + Send + Sync>,
+}
+
+/// Startup settings of the thread.
+pub struct Settings {
+    /// This node.
+    pub node: NodeId,
+    /// The incarnation, chosen at random by the daemon.
+    pub incarnation: u64,
+    /// The voter's persistent state.
+    pub notebook: Notebook,
+    /// The timing profile.
+    pub timing: Timing,
+    /// The current listen addresses.
+    pub listen: watch::Receiver<Vec<SocketAddr>>,
+    /// The TLS configuration.
+    pub tls: Tls,
+    /// The newest term seen by the Raft log store. It is raised before this node sends a vote.
+    pub highest_term: Arc<AtomicU64>,
+    /// Term and index of the newest voter configuration in the Raft log. It is updated before the
+    /// entry is acknowledged.
+    pub newest_voters: Arc<Mutex<(u64, u64)>>,
+}
+
+/// The daemon's handle to the thread.
+#[derive(Clone)]
+pub struct Handle {
+    events: mpsc::Sender<Event>,
+    /// The lease protocol addresses of each node.
+    addresses: Arc<Mutex<BTreeMap<NodeId, Vec<SocketAddr>>>>,
+    view: watch::Receiver<View>,
+    on_renewal: Arc<OnceLock<OnRenewal>>,
+}
+
+/// Called on the presence thread with each view that extends the lease. It must not block.
+type OnRenewal = Box<dyn Fn(&View) + Send + Sync>;
+
+impl Handle {
+    /// Sends an event to the thread, waiting while its queue is full.
+    pub async fn tell(&self, event: Event) {
+        // If the thread has exited, the daemon is shutting down too.
+        let _ = self.events.send(event).await;
+    }
+
+    /// Updates the addresses of the nodes.
+    pub fn set_addresses(&self, addresses: BTreeMap<NodeId, Vec<SocketAddr>>) {
+        *self.addresses.lock().expect("no panic while held") = addresses;
+    }
+
+    /// Registers a callback for each renewal. It runs on the presence thread, however busy the rest
+    /// of the daemon is.
+    #[doc(hidden)]
+    pub fn on_renewal(&self, call: impl Fn(&View) + Send + Sync + 'static) {
+        let _ = self.on_renewal.set(Box::new(call));
+    }
+
+    /// Returns the latest status.
+    pub fn view(&self) -> View {
+        self.view.borrow().clone()
+    }
+}
+
+/// Starts the thread. Its effects arrive on the returned channel.
+///
+/// # Errors
+/// Fails if it cannot listen on any of the addresses. The error lists them.
+pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedReceiver<Effect>)> {
+    let mut opened = Vec::new();
+    let mut failed = Vec::new();
+    for address in settings.listen.borrow().iter() {
+        match links::listen(*address) {
+            Ok(listener) => opened.push((*address, listener)),
+            Err(e) => failed.push(cannot_listen(*address, &e)),
+        }
+    }
+    if opened.is_empty() {
+        let why = format!("failed to listen for leases: {}", failed.join("; "));
+        return Err(std::io::Error::other(why));
+    }
+    let (events, events_in) = mpsc::channel(QUEUE);
+    let (effects, effects_out) = mpsc::unbounded_channel();
+    let (view_in, view) = watch::channel(View::default());
+    let handle = Handle {
+        events: events.clone(),
+        addresses: Arc::default(),
+        view,
+        on_renewal: Arc::default(),
+    };
+    let addresses = Arc::clone(&handle.addresses);
+    let view_in = (view_in, Arc::clone(&handle.on_renewal));
+    std::thread::Builder::new()
+        .name("presence".into())
+        .spawn(move || {
+            // The lease must be renewed even under high load.
+            if let Err(e) = crate::process::favour_this_thread() {
+                tracing::debug!("the lease thread runs without realtime scheduling: {e}");
+            }
+            let runtime = match tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+            {
+                Ok(runtime) => runtime,
+                Err(e) => {
+                    tracing::error!(
+                        "failed to start the lease thread's runtime, so this node cannot hold a \
+                         lease: {e}"
+                    );
+                    return;
+                }
+            };
+            let local = tokio::task::LocalSet::new();
+            local.block_on(&runtime, async move {
+                let entrances = Entrances::new(settings.tls.clone(), events.clone(), opened);
+                tokio::task::spawn_local(entrances.keep(settings.listen.clone()));
+                run(settings, events_in, events, effects, view_in, addresses).await;
+            });
+        })?;
+    Ok((handle, effects_out))
+}
+
+async fn run(
+    settings: Settings,
+    mut events_in: mpsc::Receiver<Event>,
+    events: mpsc::Sender<Event>,
+    effects_out: mpsc::UnboundedSender<Effect>,
+    (view, on_renewal): (watch::Sender<View>, Arc<OnceLock<OnRenewal>>),
+    addresses: Arc<Mutex<BTreeMap<NodeId, Vec<SocketAddr>>>>,
+) {
+    let machine = Machine::new(settings.node, settings.incarnation, settings.timing);
+    let mut machine = machine.with_note(settings.notebook.read());
+    let mut paths = Paths::new(settings.tls.clone(), settings.timing, events.clone());
+    let mut effects = Vec::new();
+    let mut seen_term = 0;
+    let mut seen_roll = Roll::default();
+    let known = |node: NodeId| {
+        let addresses = addresses.lock().expect("no panic while held");
+        addresses.get(&node).cloned().unwrap_or_default()
+    };
+    let mut knocking: BTreeMap<NodeId, tokio::task::JoinHandle<()>> = BTreeMap::new();
+    loop {
+        let now = Mono::now();
+        let event = tokio::select! {
+            biased;
+            event = events_in.recv() => match event {
+                Some(event) => event,
+                None => return,
+            },
+            () = tokio::time::sleep(machine.wake_at(now).wait_from(now)) => Event::Tick,
+        };
+        let now = Mono::now();
+        let term = settings.highest_term.load(Ordering::Acquire);
+        if term > seen_term {
+            seen_term = term;
+            machine.step(now, Event::TermSeen(Term(term)), &mut effects);
+        }
+        let (term, index) = *settings.newest_voters.lock().expect("no panic while held");
+        let roll = Roll { term, index };
+        if roll != seen_roll {
+            seen_roll = roll;
+            machine.step(now, Event::RollSeen(roll), &mut effects);
+        }
+        if let Event::Grant { from, .. } | Event::Answer { from, .. } = event {
+            paths.answered(from);
+        }
+        if let Event::HungUp(node) = event
+            && knocking.get(&node).is_none_or(|task| task.is_finished())
+        {
+            let asking = tcp_probe::watch(node, known(node), settings.timing, events.clone());
+            knocking.insert(node, tokio::task::spawn_local(asking));
+        }
+        machine.step(now, event, &mut effects);
+        for effect in effects.drain(..) {
+            match effect {
+                Effect::Ask(to, renewal) => {
+                    paths.ask(now, to, known(to), &Asked::Renewal(renewal));
+                }
+                Effect::Question(to, question) => {
+                    paths.ask(now, to, known(to), &Asked::Question(question));
+                }
+                Effect::Answer(to, grant) => links::answer(to, &Answered::Grant(grant)),
+                Effect::Reply(to, answer) => links::answer(to, &Answered::Answer(answer)),
+                Effect::Note(note) => {
+                    let writing = note_down(settings.notebook.clone(), note, events.clone());
+                    tokio::task::spawn_local(writing);
+                }
+                other => {
+                    let _ = effects_out.send(other);
+                }
+            }
+        }
+        let seen = machine.view(now);
+        count(&view.borrow(), &seen, now);
+        let is_renewed = seen.held && seen.heard > view.borrow().heard;
+        if let Some(call) = on_renewal.get().filter(|_| is_renewed) {
+            call(&seen);
+        }
+        view.send_replace(seen);
+    }
+}
+
+/// Updates the metrics for lease losses and for the margin left at each renewal.
+fn count(before: &View, after: &View, now: Mono) {
+    if before.held && !after.held {
+        counts::LEASE_LOSSES.add();
+    } else if before.held && after.until > before.until {
+        let lease_ms = after.until.since(after.heard).max(1);
+        let left = before.until.since(now) as f64 / lease_ms as f64;
+        counts::LEASE_MARGIN.add(left.min(1.0));
+    }
+}
+
+/// Writes a note, retrying until it succeeds: the disk may be full or stalled. Leases are renewed
+/// meanwhile.
+async fn note_down(notebook: Notebook, note: Note, events: mpsc::Sender<Event>) {
+    let mut told = false;
+    loop {
+        let notebook = notebook.clone();
+        match tokio::task::spawn_blocking(move || notebook.write(note)).await {
+            Ok(Ok(())) => break,
+            Ok(Err(e)) if !told => {
+                tracing::warn!("failed to save this voter's maximum lease length: {e}; retrying");
+                told = true;
+            }
+            _ => {}
+        }
+        tokio::time::sleep(NOTE_AGAIN).await;
+    }
+    let _ = events.send(Event::Noted).await;
+}

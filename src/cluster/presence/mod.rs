@@ -1,0 +1,32 @@
+//! Failure detector and run leases: which nodes are alive, and until when a node may run resources
+//! without contact with a majority.
+//!
+//! Inputs: the Raft leader and voters, heartbeats and responses from other nodes, the time.
+//!
+//! Outputs: `Effect::LeaseHeld` and `LeaseLost` for this node; on the leader, the state of each
+//! peer.
+//!
+//! Side effects: none in the state machine; `shell` owns a thread, and `links` has its own
+//! listeners and connections.
+
+mod codec;
+mod datagrams;
+mod driver;
+mod incarnations;
+mod lease_store;
+mod links;
+mod machine;
+mod paths;
+mod quorum_lease;
+mod tcp_probe;
+mod timing;
+mod types;
+
+pub use driver::{Handle, OVERLAP_MS, Settings, Tls, spawn};
+pub use lease_store::Notebook;
+pub use machine::{Machine, PROMISES};
+pub use quorum_lease::{LONGEST_LEASE_MS, Note, Roll};
+pub use timing::Timing;
+#[doc(hidden)]
+pub use types::Startup;
+pub use types::{Answer, Effect, Event, Grant, PeerState, Question, Refusal, Renewal, View, Word};

@@ -1,0 +1,82 @@
+//! Probes of other members, made before a change of membership. Any node can run them, whereas only
+//! the leader's failure detector watches every member.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::codec::Form;
+use super::handle::Raft;
+use super::network::{Message, ask};
+use super::state::State;
+use super::types::{Error, Level};
+use crate::terms::NodeId;
+
+/// A member that does not respond within this time counts as down.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause between two probes of a member that refuses connections.
+const RETRY: Duration = Duration::from_millis(100);
+
+impl Raft {
+    /// Returns whether the member's daemon responds to this node.
+    #[doc(hidden)]
+    pub async fn responds(&self, id: NodeId) -> bool {
+        if id == self.inner.me {
+            return true;
+        }
+        // Every release replies to this, if only with an error, and in every two-node phase.
+        let probe = Message::Speaks(Level::OURS);
+        let reply = ask(self.inner.wire.as_ref(), Form::Json, id, &probe, &[]);
+        matches!(timeout(PROBE_TIMEOUT, reply).await, Ok(Ok(_)))
+    }
+
+    /// Checks that a majority of the remaining voters is up if `leaving` stops voting.
+    ///
+    /// # Errors
+    /// `Refused`, naming the voters that are down.
+    pub(crate) async fn check_majority_without(
+        &self,
+        state: &State,
+        leaving: NodeId,
+    ) -> Result<(), Error> {
+        let votes = |id: &NodeId| state.members.get(id).is_some_and(|it| it.role.votes());
+        let others = state.members.keys().copied().filter(|id| *id != leaving);
+        let mut down: BTreeSet<NodeId> = others.filter(votes).collect();
+        // The last voter is protected when the change is applied.
+        if !votes(&leaving) || down.is_empty() {
+            return Ok(());
+        }
+        let mut probes = JoinSet::new();
+        for id in down.iter().copied() {
+            let raft = self.clone();
+            probes.spawn(timeout(PROBE_TIMEOUT, async move {
+                while !raft.responds(id).await {
+                    sleep(RETRY).await;
+                }
+                id
+            }));
+        }
+        // A member becomes a Raft voter only once it is up, so one that never was needs no vote.
+        let voting: BTreeSet<NodeId> = self.voters().into_iter().flatten().collect();
+        let mut up = 0;
+        while let Some(probed) = probes.join_next().await {
+            if let Ok(Ok(id)) = probed {
+                down.remove(&id);
+                up += 1;
+            }
+            if up > down.intersection(&voting).count() {
+                return Ok(());
+            }
+        }
+        let name = |id: &NodeId| state.members[id].name.to_string();
+        let down: Vec<String> = down.iter().map(name).collect();
+        Err(Error::Refused(format!(
+            "the cluster would lose quorum without the vote of `{}`, because these voters do not \
+             respond: {}. Start or remove them first",
+            name(&leaving),
+            down.join(", ")
+        )))
+    }
+}

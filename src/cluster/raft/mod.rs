@@ -1,0 +1,64 @@
+//! Replication of the CIB with Raft. The cluster's state is what a majority has on disk.
+//!
+//! Inputs: `ClientWrite`s from any node, Raft messages from peers, the node's data directory.
+//! Outputs: `Answer`s, `State` snapshots, `Change`s, `Leadership`; messages to peers through
+//! `Transport`.
+//! Side effects: the data directory (redb, fsync), the clock; the network only through `Transport`.
+
+mod addresses;
+mod changed_objects;
+mod cluster_level;
+mod codec;
+mod compaction;
+mod confirmed_commit;
+mod credentials;
+mod dedup;
+mod demotion;
+mod disk;
+mod divergence;
+mod dry_run;
+mod election;
+mod handle;
+mod history;
+mod instance;
+mod level_upgrade;
+mod liveness;
+mod log;
+mod machine;
+mod membership;
+mod network;
+mod ownership;
+mod records;
+mod snapshot;
+mod state;
+mod store;
+mod tasks;
+#[doc(hidden)]
+pub mod two_node;
+mod two_node_driver;
+mod type_config;
+mod types;
+mod voter_replacement;
+mod write_order;
+
+#[cfg(test)]
+mod tests;
+
+pub use addresses::usable;
+pub use changed_objects::{How, Touched};
+pub use cluster_level::LevelPicture;
+pub use confirmed_commit::Trial;
+pub use handle::{Changes, Config, Raft};
+pub use history::{History, HistoryEntry};
+#[doc(hidden)]
+pub use ownership::EXECUTORS;
+pub use state::State;
+pub use store::{Identity, Store};
+pub use two_node::{Phase as TwoNodePhase, Picture as TwoNodePicture};
+pub use two_node_driver::{Loss, Want};
+pub use types::{
+    Answer, AuthorityRecord, Body, Change, ClientWrite, ClusterChange, Credential, Error,
+    KeyChange, Leadership, Level, Member, MemberRole, Outcome, Timing, TokenRecord, Transport,
+    TransportError,
+};
+pub use voter_replacement::{Seen, spare};

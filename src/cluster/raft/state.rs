@@ -1,0 +1,528 @@
+//! The replicated state, and the one function that changes it. Everything here is derived from the
+//! log alone: no clock, no randomness and no node-local data.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::addresses;
+use super::changed_objects::Touched;
+use super::cluster_level;
+use super::confirmed_commit::{Trial, WITHIN_S};
+use super::credentials;
+use super::dedup::Dedup;
+use super::history::{History, HistoryEntry};
+use super::ownership;
+use super::two_node::permitted;
+use super::types::{
+    Answer, AuthorityRecord, Body, Change, ClientWrite, ClusterChange, Credential, Level, Member,
+    MemberRole, Outcome, TokenRecord,
+};
+use crate::cib::{self, Cib, Command, Origin, Patch};
+use crate::seeded::{Bug, seeded};
+use crate::terms::{CrmExit, NodeId, NodeName, Term};
+use crate::xml::{Element, write::compact};
+
+/// Maximum number of outstanding join tokens.
+const TOKENS: usize = 1000;
+
+/// The replicated state. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub struct State {
+    /// Log index of the last applied entry.
+    pub index: u64,
+    /// Term of that entry.
+    pub term: Term,
+    /// Name of the cluster.
+    pub name: String,
+    /// UUID of the cluster; `None` until the bootstrap entry is applied.
+    pub uuid: Option<Uuid>,
+    /// The CIB.
+    pub cib: Cib,
+    /// The cluster's members.
+    pub members: Arc<BTreeMap<NodeId, Member>>,
+    /// The lowest node id that has never been used.
+    pub next_id: NodeId,
+    /// Join tokens, keyed by the hash of their secret.
+    pub tokens: Arc<BTreeMap<String, TokenRecord>>,
+    /// The configuration history.
+    pub history: Arc<History>,
+    /// The unconfirmed change, if any.
+    pub trial: Option<Arc<Trial>>,
+    /// Whether two-node mode is on: of two voters, the one that has fenced the other continues
+    /// alone.
+    pub two_node: bool,
+    /// The certificate that each member uses.
+    pub credentials: Arc<BTreeMap<NodeId, Credential>>,
+    /// The trusted CAs, newest last. Empty until the first CA rotation.
+    pub authorities: Arc<Vec<AuthorityRecord>>,
+    /// The cluster level; see [`Self::level`].
+    pub level: Level,
+}
+
+impl State {
+    /// Returns the member with this name.
+    pub fn member_named(&self, name: &str) -> Option<&Member> {
+        self.members.values().find(|member| member.name == *name)
+    }
+
+    /// Returns whether this node is a former member.
+    pub fn was_removed(&self, id: NodeId) -> bool {
+        id < self.next_id && !self.members.contains_key(&id)
+    }
+}
+
+/// Applies one write atomically.
+pub(crate) fn apply(
+    state: &mut State,
+    dedup: &mut Dedup,
+    index: u64,
+    term: Term,
+    write: ClientWrite,
+) -> (Answer, Option<Change>) {
+    state.index = index;
+    state.term = term;
+    if let Some(answer) = dedup.seen(&write) {
+        return (answer, None);
+    }
+    let before = state.cib.clone();
+    let members = Arc::clone(&state.members);
+    let late = write.term.filter(|meant| *meant != term);
+    let rollback =
+        (!ownership::is_trusted(&write) && state.tracks_ownership()).then(|| state.clone());
+    let (mut outcome, mut patch) = match &write.body {
+        // The leader of an earlier term may have missed later writes, so its write may be stale.
+        // // rules/safety S7
+        _ if let Some(meant) = late
+            && !seeded(Bug::OldTermWrites) =>
+        {
+            let message = format!("it was meant for term {meant}, and this is term {term}");
+            (refused(CrmExit::OLD, message), None)
+        }
+        Body::Cib(command) => apply_cib(state, command),
+        Body::Cluster(change) => apply_cluster(state, change),
+    };
+    if let Some(rollback) = rollback
+        && ownership::changed(&before, &state.cib)
+    {
+        *state = rollback;
+        (outcome, patch) = (refused(CrmExit::UNSAFE, ownership::PROTECTED.into()), None);
+    }
+    let answer = Answer { index, outcome };
+    dedup.remember(&write, &answer);
+    let change = Change {
+        index,
+        before,
+        after: state.cib.clone(),
+        patch: patch.map(Arc::new),
+        write: Some(Arc::new(write)),
+        outcome: Some(answer.outcome.clone()),
+        members_changed: !Arc::ptr_eq(&members, &state.members),
+    };
+    (answer, Some(change))
+}
+
+fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<Patch>) {
+    let done = || (Outcome::Done(None), None);
+    let refuse = |exit, message| (refused(exit, message), None);
+    match change {
+        ClusterChange::Found {
+            name,
+            uuid,
+            member,
+            now_s,
+        } => {
+            if state.uuid.is_some() {
+                return refuse(CrmExit::EXISTS, "the cluster has been founded".into());
+            }
+            state.name.clone_from(name);
+            state.uuid = Some(*uuid);
+            add_member(state, member.clone(), *now_s)
+        }
+        ClusterChange::AddToken(token) => {
+            if state.tokens.len() >= TOKENS {
+                let message =
+                    format!("{TOKENS} tokens are waiting: withdraw some or let them expire");
+                return refuse(CrmExit::UNSATISFIED, message);
+            }
+            let now_s = token.expires_s;
+            let tokens = Arc::make_mut(&mut state.tokens);
+            // Drop tokens that expired a week before the new one does; they no longer help error
+            // messages.
+            tokens.retain(|_, old| old.expires_s + 7 * 86_400 > now_s);
+            tokens.insert(token.hash.clone(), token.clone());
+            done()
+        }
+        ClusterChange::DropToken { hash } => {
+            if Arc::make_mut(&mut state.tokens).remove(hash).is_none() {
+                let message = "there is no such token; it may have expired".into();
+                return refuse(CrmExit::NO_SUCH, message);
+            }
+            done()
+        }
+        ClusterChange::Join {
+            hash,
+            now_s,
+            name,
+            addresses,
+            key,
+            speaks,
+        } => match cluster_level::admit(state, *speaks) {
+            Ok(()) => join(state, hash, *now_s, name, addresses, key),
+            Err((exit, why)) => refuse(exit, why),
+        },
+        ClusterChange::Enrol { hash, now_s, key } => enrol(state, hash, *now_s, key),
+        ClusterChange::Remove { id, now_s } => remove(state, *id, *now_s),
+        ClusterChange::SetRole { id, role } => {
+            let voters = voters(state);
+            let members = Arc::make_mut(&mut state.members);
+            let Some(member) = members.get_mut(id) else {
+                return refuse(CrmExit::NO_SUCH, no_member(*id));
+            };
+            if !role.votes() && member.role.votes() && voters == 1 {
+                let message = format!("`{}` is the only voter: add another one first", member.name);
+                return refuse(CrmExit::UNSAFE, message);
+            }
+            member.role = *role;
+            done()
+        }
+        ClusterChange::TwoNode { on } => {
+            if *on && let Err(why) = permitted(&state.cib, state.members.values()) {
+                return refuse(CrmExit::UNSAFE, why);
+            }
+            state.two_node = *on;
+            done()
+        }
+        ClusterChange::SetAddresses { id, addresses } => {
+            if let Err(why) = addresses::fit(addresses, *id, &state.members) {
+                return refuse(CrmExit::UNSATISFIED, why);
+            }
+            let Some(member) = Arc::make_mut(&mut state.members).get_mut(id) else {
+                return refuse(CrmExit::NO_SUCH, no_member(*id));
+            };
+            member.addresses.clone_from(addresses);
+            done()
+        }
+        ClusterChange::Keys(change) => match credentials::apply(state, change) {
+            Ok(()) => done(),
+            Err((exit, why)) => refuse(exit, why),
+        },
+        ClusterChange::Try { command, within_s } => try_out(state, command, *within_s),
+        ClusterChange::EndTrial {
+            number,
+            keep,
+            origin,
+            now_s,
+        } => end_trial(state, *number, *keep, origin, *now_s),
+        ClusterChange::Raise { level, speaks } => match cluster_level::raise(state, *level, speaks)
+        {
+            Ok(()) => done(),
+            Err((exit, why)) => refuse(exit, why),
+        },
+    }
+}
+
+impl State {
+    /// Applies one cluster change without a log entry, for tests in this and other crates.
+    #[doc(hidden)]
+    pub fn apply_cluster_change(&mut self, change: &ClusterChange) -> Outcome {
+        apply_cluster(self, change).0
+    }
+}
+
+/// Applies a change that must be confirmed. Only one may be pending, because the rollback target of
+/// a second is unknown until the first is resolved.
+fn try_out(state: &mut State, command: &Command, within_s: u64) -> (Outcome, Option<Patch>) {
+    let refuse = |exit, message| (refused(exit, message), None);
+    if let Some(trial) = &state.trial {
+        let message = format!(
+            "change {} is still on trial: end it with `crm configure confirm` or `crm configure revert` first",
+            trial.number
+        );
+        return refuse(CrmExit::EXISTS, message);
+    }
+    if !WITHIN_S.contains(&within_s) {
+        let message = format!(
+            "a change can be on trial for {} to {} seconds, not for {within_s}",
+            WITHIN_S.start(),
+            WITHIN_S.end()
+        );
+        return refuse(CrmExit::USAGE, message);
+    }
+    let before = state.cib.configuration().cloned();
+    let number = state.history.newest();
+    let (outcome, patch) = apply_cib(state, command);
+    let changed = state.history.newest() > number;
+    if let (true, Some(before), Some(after)) = (changed, before, state.cib.configuration()) {
+        state.trial = Some(Arc::new(Trial {
+            number: state.history.newest(),
+            since_s: command.time_s,
+            until_s: command.time_s + i64::try_from(within_s).expect("bounded above"),
+            user: command.origin.user.clone(),
+            node: command.origin.node.clone(),
+            comment: command.origin.comment.clone(),
+            before,
+            after: after.clone(),
+        }));
+    }
+    (outcome, patch)
+}
+
+fn end_trial(
+    state: &mut State,
+    number: u64,
+    keep: bool,
+    origin: &Origin,
+    now_s: i64,
+) -> (Outcome, Option<Patch>) {
+    let Some(trial) = state.trial.clone().filter(|trial| trial.number == number) else {
+        let message = format!(
+            "change {number} is not on trial: it was confirmed or taken back already (`crm cib log` tells)"
+        );
+        return (refused(CrmExit::NO_SUCH, message), None);
+    };
+    // The change is resolved even if the rollback fails, so that the leader does not retry forever.
+    state.trial = None;
+    if keep {
+        return (Outcome::Done(None), None);
+    }
+    let mut last = (Outcome::Done(None), None);
+    for command in trial.ways_back(&state.cib) {
+        // Skip ACLs: the author was allowed to make this change, and the user who rolls it back
+        // need not be.
+        let unbound = Origin {
+            user: String::new(),
+            ..origin.clone()
+        };
+        last = apply_for(state, &command.from(unbound).at(now_s), origin);
+        if matches!(last.0, Outcome::Done(_)) {
+            break;
+        }
+    }
+    last
+}
+
+fn voters(state: &State) -> usize {
+    state
+        .members
+        .values()
+        .filter(|member| member.role.votes())
+        .count()
+}
+
+const NEW_TOKEN: &str = "make a new one with `systole token` on a member";
+
+fn no_member(id: NodeId) -> String {
+    format!("no member has the id {id}: see `crm cluster status`")
+}
+
+fn join(
+    state: &mut State,
+    hash: &str,
+    now_s: i64,
+    name: &NodeName,
+    addresses: &[std::net::SocketAddr],
+    key: &str,
+) -> (Outcome, Option<Patch>) {
+    let refuse = |exit, message| (refused(exit, message), None);
+    let Some(token) = state.tokens.get(hash) else {
+        let message = format!("this cluster does not know the token: {NEW_TOKEN}");
+        return refuse(CrmExit::INSUFFICIENT_PRIV, message);
+    };
+    match &token.used {
+        Some((by, id)) if by == key && state.members.contains_key(id) => {
+            // The same node is retrying because it missed the response.
+            return (Outcome::Joined { id: *id }, None);
+        }
+        Some((_, id)) => {
+            let message = format!("the token was used by node {id}: {NEW_TOKEN}");
+            return refuse(CrmExit::INSUFFICIENT_PRIV, message);
+        }
+        None if token.expires_s <= now_s => {
+            let ago = now_s - token.expires_s;
+            let message = format!("the token expired {ago} s ago: {NEW_TOKEN}");
+            return refuse(CrmExit::EXPIRED, message);
+        }
+        None => {}
+    }
+    if let Some(remote) = &token.remote {
+        let message = format!(
+            "the token is for the remote node `{remote}`, not for a member: use it with `systole remote join`"
+        );
+        return refuse(CrmExit::USAGE, message);
+    }
+    if let Some(other) = state.member_named(name.as_str()) {
+        let message = format!(
+            "a member called `{name}` exists already (id {}): give another name, \
+             or remove the old one with `crm cluster remove {name}`",
+            other.id
+        );
+        return refuse(CrmExit::EXISTS, message);
+    }
+    let id = state.next_id;
+    let member = Member {
+        id,
+        name: name.clone(),
+        addresses: addresses.to_vec(),
+        role: token.role,
+        key: key.into(),
+    };
+    if state.two_node
+        && member.role.votes()
+        && voters(state) == 1
+        && let Err(why) = permitted(&state.cib, state.members.values().chain([&member]))
+    {
+        let message = format!("`{name}` can't be the second voter in two-node mode: {why}");
+        return refuse(CrmExit::UNSAFE, message);
+    }
+    if let Some(token) = Arc::make_mut(&mut state.tokens).get_mut(hash) {
+        token.used = Some((key.into(), id));
+    }
+    let (_, patch) = add_member(state, member, now_s);
+    (Outcome::Joined { id }, patch)
+}
+
+/// Consumes a remote node's token. The node itself is not recorded here, since it is a CIB
+/// resource.
+fn enrol(state: &mut State, hash: &str, now_s: i64, key: &str) -> (Outcome, Option<Patch>) {
+    let refuse = |exit, message| (refused(exit, message), None);
+    let Some(token) = state.tokens.get(hash) else {
+        let message = format!("this cluster does not know the token: {NEW_TOKEN}");
+        return refuse(CrmExit::INSUFFICIENT_PRIV, message);
+    };
+    match (&token.used, &token.remote) {
+        (_, None) => {
+            let message = "the token is for a member: use it with `systole join`, or make one with `systole token --remote NAME`";
+            return refuse(CrmExit::USAGE, message.into());
+        }
+        (Some((by, _)), _) if by == key => return (Outcome::Done(None), None),
+        (Some(_), Some(name)) => {
+            let message =
+                format!("the token for `{name}` was used by another machine: {NEW_TOKEN}");
+            return refuse(CrmExit::INSUFFICIENT_PRIV, message);
+        }
+        (None, _) if token.expires_s <= now_s => {
+            let ago = now_s - token.expires_s;
+            let message = format!("the token expired {ago} s ago: {NEW_TOKEN}");
+            return refuse(CrmExit::EXPIRED, message);
+        }
+        (None, Some(_)) => {}
+    }
+    if let Some(token) = Arc::make_mut(&mut state.tokens).get_mut(hash) {
+        token.used = Some((key.into(), NodeId(0)));
+    }
+    (Outcome::Done(None), None)
+}
+
+/// Adds a member and, unless it is a witness, its node entry in the CIB.
+fn add_member(state: &mut State, member: Member, now_s: i64) -> (Outcome, Option<Patch>) {
+    state.next_id = state.next_id.max(NodeId(member.id.0 + 1));
+    let command =
+        (member.role != MemberRole::Witness).then(|| node_entry(&state.cib, &member, now_s));
+    Arc::make_mut(&mut state.members).insert(member.id, member);
+    match command {
+        Some(command) => apply_cib(state, &command),
+        None => (Outcome::Done(None), None),
+    }
+}
+
+fn remove(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<Patch>) {
+    let Some(member) = state.members.get(&id) else {
+        return (refused(CrmExit::NO_SUCH, no_member(id)), None);
+    };
+    if member.role.votes() && voters(state) == 1 {
+        let message = format!(
+            "`{}` is the last voter of this cluster: to end the cluster, stop it and delete its data",
+            member.name
+        );
+        return (refused(CrmExit::UNSAFE, message), None);
+    }
+    if state.owns_resources(id) {
+        let message = format!(
+            "resources may still be active on `{0}`: if it is powered off, run `crm node clearstate {0}` first",
+            member.name
+        );
+        return (refused(CrmExit::UNSAFE, message), None);
+    }
+    let node = Element::new("node").with("id", id.to_string());
+    let node_state = Element::new("node_state").with("id", id.to_string());
+    let commands = vec![
+        Command::delete("nodes", node),
+        Command::delete("status", node_state),
+    ];
+    let comment = format!("node {} removed", member.name);
+    let command = ours(Command::transaction(commands), comment, now_s);
+    Arc::make_mut(&mut state.members).remove(&id);
+    Arc::make_mut(&mut state.credentials).remove(&id);
+    apply_cib(state, &command)
+}
+
+/// Returns the command that creates a new member's node entry in the CIB. An entry with the same
+/// name but another id is taken over, so its configuration applies to the new node.
+fn node_entry(cib: &Cib, member: &Member, now_s: i64) -> Command {
+    let id = member.id.to_string();
+    let nodes = cib.section("nodes").into_iter().flat_map(Element::children);
+    let same: Vec<&Element> = nodes
+        .filter(|node| node.get("uname") == Some(member.name.as_str()) && node.id() != Some(&id))
+        .collect();
+    let entry = same
+        .first()
+        .map_or_else(|| Element::new("node"), |node| (*node).clone());
+    let entry = entry.with("id", &id).with("uname", member.name.as_str());
+    let drop = |node: &&Element| Command::delete("nodes", node.without_children());
+    let mut commands: Vec<Command> = same.iter().map(drop).collect();
+    commands.push(Command::modify("nodes", entry).or_create());
+    let comment = format!("node {} joined", member.name);
+    ours(Command::transaction(commands), comment, now_s)
+}
+
+fn ours(command: Command, comment: String, now_s: i64) -> Command {
+    let origin = Origin {
+        client: "systole".into(),
+        comment,
+        ..Origin::default()
+    };
+    command.from(origin).at(now_s)
+}
+
+fn apply_cib(state: &mut State, command: &Command) -> (Outcome, Option<Patch>) {
+    apply_for(state, command, &command.origin)
+}
+
+/// Applies a CIB command and attributes it to `origin` in the history.
+fn apply_for(state: &mut State, command: &Command, origin: &Origin) -> (Outcome, Option<Patch>) {
+    let applied = cib::apply_by(&state.cib, command, state.measure());
+    let outcome = match applied.answer {
+        Ok(output) => Outcome::Done(output),
+        Err(error) => Outcome::Failed(error),
+    };
+    let patch = applied.patch;
+    state.cib = applied.cib;
+    if let Some(patch) = patch.as_ref().filter(|patch| patch.configuration_changed()) {
+        let configuration = state
+            .cib
+            .configuration()
+            .map(|element| compact(element).into());
+        let entry = HistoryEntry {
+            number: 0,
+            index: state.index,
+            time_s: command.time_s,
+            node: origin.node.clone(),
+            client: origin.client.clone(),
+            user: origin.user.clone(),
+            uid: origin.uid,
+            comment: origin.comment.clone(),
+            version: state.cib.version().to_string(),
+            objects: Touched::of(patch),
+            patch: Some(compact(&patch.to_element()).into()),
+            configuration,
+        };
+        Arc::make_mut(&mut state.history).add(entry);
+    }
+    (outcome, patch)
+}
+
+fn refused(exit: CrmExit, message: String) -> Outcome {
+    Outcome::Refused { exit, message }
+}

@@ -1,0 +1,323 @@
+//! State machine that decides which of two voters may continue alone. Both have every acknowledged
+//! write, so either could. It must never happen that both continue, or that one continues without
+//! the writes that the other acknowledged alone.
+//!
+//! ```text
+//!            start: both vote                      start: sole voter
+//!                  |                                      |
+//!              Waiting --- operator confirms ---.         |
+//!     peer         |                            |         |
+//!     responds     v      unresponsive          v         v
+//!    .------- Together -----> Fencing ----> Deciding -> Alone
+//!    |             ^             | failed       ^ dead    | the peer returns, catches up
+//!    v             '-------------'                        v and votes again
+//! Following                                            Together
+//! (the peer's log is newer, or it continues alone)
+//! ```
+//!
+//! - *Fencing applies to one incarnation of the peer.* Once another incarnation is heard, the
+//!   result of a pending attempt is ignored: the peer may have restarted after it.
+//! - *Raft traffic is blocked during a fencing attempt* (the gate is closed). A peer that is about
+//!   to be declared dead must not take part in anything meanwhile.
+//! - *A starting node waits* for a response from its peer or for an operator. It may have been
+//!   fenced, and the peer may have continued alone. A proof from before a crash is void, because
+//!   the peer may have been told to continue since.
+//! - *Only a node with the latest membership entry may fence.* A returning peer still has its old
+//!   log, in which it is a voter too. Until it receives the new entry, it lacks the writes
+//!   acknowledged without it.
+//! - *A sole voter continues after a restart*: its peer cannot get a majority without contacting
+//!   it.
+
+use super::types::{Effect, Event, Hello, Phase, Place, Proof, Says, Seat};
+use crate::seeded::{Bug, seeded};
+
+/// The state of one of the two nodes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Machine {
+    life: u64,
+    seat: Seat,
+    place: Place,
+    phase: Phase,
+    /// The latest incarnation of the peer that was heard.
+    peer: Option<u64>,
+    /// The incarnation being fenced, and the number of the attempt.
+    target: (Option<u64>, u64),
+    /// Whether the last fencing attempt failed and the peer has not been heard since.
+    missed: bool,
+    /// Whether the peer has responded since the pending fencing request, and has not timed out
+    /// again.
+    returned: bool,
+}
+
+impl Machine {
+    /// Creates the state of a node whose daemon has just started.
+    pub fn new(life: u64) -> Self {
+        Self {
+            life,
+            seat: Seat::Other,
+            place: Place::default(),
+            phase: Phase::Off,
+            peer: None,
+            target: (None, 0),
+            missed: false,
+            returned: false,
+        }
+    }
+
+    /// Handles one event and appends the resulting effects to `effects`.
+    ///
+    /// # Errors
+    /// Only for [`Event::Confirmed`]: why it was rejected, and what to do instead.
+    pub fn step(&mut self, event: Event, effects: &mut Vec<Effect>) -> Result<(), String> {
+        match event {
+            Event::Seated(seat, place) => self.seated(seat, place),
+            Event::Answered(hello) => self.heard(hello, true, effects),
+            Event::Asked(hello) => self.heard(hello, false, effects),
+            Event::Silent => self.silent(effects),
+            Event::Fenced { number, result } => self.fenced(number, result, effects),
+            Event::Confirmed(who) => self.confirmed(who, effects)?,
+            Event::ProofWritten => {
+                if self.phase == Phase::Deciding {
+                    effects.push(Effect::GoOnAlone);
+                }
+            }
+            Event::Leave => {
+                if self.phase != Phase::Off {
+                    self.phase = Phase::Leaving;
+                }
+            }
+        }
+        self.returned &= self.phase == Phase::Fencing;
+        Ok(())
+    }
+
+    /// Returns the current phase.
+    pub fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    /// Returns the latest incarnation of the peer that was heard.
+    pub fn peer_life(&self) -> Option<u64> {
+        self.peer
+    }
+
+    /// Returns the number of the pending fencing request if its target answers again.
+    pub(crate) fn withdrawable(&self) -> Option<u64> {
+        self.returned.then_some(self.target.1)
+    }
+
+    /// Returns whether Raft may send messages, campaign and lead.
+    pub fn open(&self) -> bool {
+        match self.phase {
+            Phase::Off | Phase::Following | Phase::Together | Phase::Alone => true,
+            Phase::Waiting
+            | Phase::Fencing
+            | Phase::Deciding
+            | Phase::Superseded
+            | Phase::Leaving => false,
+        }
+    }
+
+    /// Returns the state that this node reports to its peer.
+    pub fn hello(&self, term: u64) -> Hello {
+        let says = match (self.phase, self.seat) {
+            (Phase::Deciding, _) if !seeded(Bug::TwoNodeSilentDecision) => Says::Deciding,
+            (Phase::Leaving, _) => Says::Leaving,
+            (_, Seat::Other) => Says::Other,
+            (_, Seat::Both) => Says::Both,
+            (_, Seat::Sole) => Says::Sole,
+            (_, Seat::Outside) => Says::Outside,
+        };
+        Hello {
+            life: self.life,
+            says,
+            place: self.place,
+            term,
+        }
+    }
+
+    /// Handles a change of the voters in the log.
+    fn seated(&mut self, seat: Seat, place: Place) {
+        let before = std::mem::replace(&mut self.seat, seat);
+        self.place = place;
+        if matches!(self.phase, Phase::Superseded | Phase::Leaving) {
+            return;
+        }
+        self.phase = match (seat, self.phase) {
+            (Seat::Other, _) => Phase::Off,
+            (Seat::Sole, _) => Phase::Alone,
+            (Seat::Outside, _) => Phase::Following,
+            // This node re-added the peer itself, and has been part of every majority since.
+            (Seat::Both, Phase::Alone) => Phase::Together,
+            (Seat::Both, Phase::Off) if before == Seat::Other => {
+                match seeded(Bug::TwoNodeStartsAtOnce) {
+                    true => Phase::Together,
+                    false => Phase::Waiting,
+                }
+            }
+            (Seat::Both, phase) => phase,
+        };
+    }
+
+    /// Handles a message from the peer. A response shows that the peer hears this node too; a
+    /// request shows only that it is alive.
+    fn heard(&mut self, hello: Hello, answer: bool, effects: &mut Vec<Effect>) {
+        self.missed = false;
+        let new_life = self.peer.replace(hello.life) != Some(hello.life);
+        match self.phase {
+            Phase::Off | Phase::Deciding | Phase::Superseded | Phase::Leaving => return,
+            Phase::Alone => return self.rival(hello, effects),
+            // A request may have been delayed, so its content grants no right to fence.
+            Phase::Waiting | Phase::Following if !answer => return,
+            Phase::Fencing if self.target.0 == Some(hello.life) => {
+                // Only a response shows that both directions work.
+                if answer {
+                    self.returned = matches!(hello.says, Says::Both | Says::Outside);
+                }
+                return;
+            }
+            Phase::Fencing if seeded(Bug::TwoNodeLateShot) => return,
+            Phase::Fencing => effects.push(Effect::Say(
+                "the peer has restarted; ignoring the fencing attempt against its previous \
+                 incarnation"
+                    .into(),
+            )),
+            Phase::Waiting | Phase::Following | Phase::Together => {}
+        }
+        self.judge(hello, new_life, effects);
+    }
+
+    /// Applies the peer's reported state to a node that is not alone.
+    fn judge(&mut self, hello: Hello, new_life: bool, effects: &mut Vec<Effect>) {
+        if hello.says == Says::Leaving {
+            // Only a node that may fence the peer may accept its shutdown notice as proof.
+            if self.phase == Phase::Together {
+                self.decide(Proof::Left, effects);
+            }
+            return;
+        }
+        let newer = match seeded(Bug::TwoNodeAnyLog) {
+            true => false,
+            false => hello.place > self.place,
+        };
+        let next = match (self.seat, hello.says) {
+            (Seat::Outside, _) | (Seat::Both, Says::Sole | Says::Both) if newer => Phase::Following,
+            (Seat::Outside, _) => Phase::Following,
+            // The peer had started to make this node a voter again, and lost that entry in a crash.
+            (Seat::Both, Says::Sole)
+                if self.phase == Phase::Waiting && hello.place < self.place =>
+            {
+                Phase::Following
+            }
+            (Seat::Both, Says::Both | Says::Outside) => Phase::Together,
+            // The peer is about to continue alone: wait for the outcome, and do not fence.
+            (Seat::Both, Says::Deciding) if self.phase == Phase::Waiting => Phase::Waiting,
+            (Seat::Both, Says::Deciding) => Phase::Following,
+            // The message predates this node's return as a voter, or is from outside this mode. For
+            // a new incarnation, assume the worst and follow it.
+            (Seat::Both, _) if new_life && self.phase != Phase::Waiting => Phase::Following,
+            (Seat::Both, _) if self.phase == Phase::Fencing => Phase::Following,
+            _ => self.phase,
+        };
+        if next != self.phase {
+            effects.push(Effect::Say(match next {
+                Phase::Together => "contact with the peer established".into(),
+                _ => "following the peer, which has the newer log".to_owned(),
+            }));
+        }
+        self.phase = next;
+    }
+
+    /// Handles a second sole voter, which means that an operator wrongly confirmed a node as off.
+    fn rival(&mut self, hello: Hello, effects: &mut Vec<Effect>) {
+        if hello.says == Says::Sole && hello.place > self.place {
+            self.phase = Phase::Superseded;
+            effects.push(Effect::Say(
+                "stopping: the peer continued alone after this node did, so this node's data is \
+                 obsolete; remove this node from the cluster, delete its data directory and join \
+                 again"
+                    .into(),
+            ));
+        }
+    }
+
+    fn silent(&mut self, effects: &mut Vec<Effect>) {
+        self.returned = false;
+        if self.phase != Phase::Together || self.seat != Seat::Both {
+            return;
+        }
+        let number = self.target.1 + 1;
+        self.target = (self.peer, number);
+        self.phase = Phase::Fencing;
+        effects.push(Effect::Fence(number));
+    }
+
+    fn fenced(&mut self, number: u64, result: Result<Proof, String>, effects: &mut Vec<Effect>) {
+        if self.phase != Phase::Fencing || self.target.1 != number {
+            return;
+        }
+        match result {
+            Ok(proof) => self.decide(proof, effects),
+            Err(_) if seeded(Bug::TwoNodeUnknownIsDead) => {
+                self.decide(Proof::Device("nobody".into()), effects);
+            }
+            Err(why) => {
+                (self.phase, self.missed) = (Phase::Together, true);
+                effects.push(Effect::Say(format!(
+                    "failed to fence the peer, so this node will not continue alone: {why}"
+                )));
+            }
+        }
+    }
+
+    fn confirmed(&mut self, who: String, effects: &mut Vec<Effect>) -> Result<(), String> {
+        match (self.phase, self.seat) {
+            (Phase::Waiting | Phase::Fencing, Seat::Both) => {
+                self.decide(Proof::Human(who), effects);
+                Ok(())
+            }
+            (Phase::Together, Seat::Both) if self.missed => {
+                self.decide(Proof::Human(who), effects);
+                Ok(())
+            }
+            (Phase::Deciding | Phase::Alone, _) => Ok(()),
+            (Phase::Off, _) => Err(
+                "manual confirmation applies only to a cluster of two voters in two-node mode"
+                    .into(),
+            ),
+            (Phase::Together, _) => Err(
+                "the peer is responding, or did so a moment ago: no confirmation is needed".into(),
+            ),
+            (Phase::Following, _) | (_, Seat::Outside) => Err(
+                "the peer continued alone and has writes that this node lacks: start the peer \
+                 instead"
+                    .into(),
+            ),
+            (Phase::Waiting | Phase::Fencing | Phase::Superseded | Phase::Leaving, _) => {
+                Err("this node cannot continue alone: see `crm cluster status`".into())
+            }
+        }
+    }
+
+    /// Records that the peer is dead. From now on, this node reports that in its state.
+    fn decide(&mut self, proof: Proof, effects: &mut Vec<Effect>) {
+        self.phase = Phase::Deciding;
+        effects.push(Effect::Say(format!(
+            "continuing alone once the proof is on disk ({proof})"
+        )));
+        effects.push(Effect::WriteProof(proof));
+        if seeded(Bug::TwoNodeActsBeforeDisk) {
+            (self.seat, self.phase) = (Seat::Sole, Phase::Alone);
+        }
+    }
+}
+
+/// Returns the term in which a node continues alone: higher than any that it or its peer is known
+/// to have seen. If the peer has since campaigned unheard, its term is higher still; the sole voter
+/// then re-elects itself when it learns of that term.
+pub fn next_term(mine: u64, peers: u64) -> u64 {
+    match seeded(Bug::TwoNodeOldTerm) {
+        true => mine,
+        false => mine.max(peers) + 1,
+    }
+}

@@ -1,0 +1,23 @@
+//! Two-node mode, for two voters without a witness. Raft stops when one of them is lost, which is
+//! correct while it is unknown whether that node is dead. This module decides when a node may
+//! continue alone: once its peer's death has been proven.
+//!
+//! Inputs: the voters, the peer's reported state, fencing results, manual confirmations.
+//! Outputs: `Effect`s (fence the peer, persist the proof, continue alone), and whether Raft traffic
+//! is allowed.
+//! Side effects: none; `two_node_driver.rs` polls the peer, writes to disk and restarts openraft.
+
+mod machine;
+mod preconditions;
+mod types;
+
+#[cfg(test)]
+mod model_check;
+
+pub use machine::{Machine, next_term};
+pub(crate) use preconditions::permitted;
+pub use types::{Effect, Event, Hello, Place, Proof, Record, Says, Seat};
+pub use types::{Phase, Picture};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,248 @@
+//! Types of the two-node state machine.
+
+use serde::{Deserialize, Serialize};
+
+use crate::seeded::{Bug, seeded};
+use crate::terms::NodeId;
+
+/// Term and index of a log entry. Of two membership entries, the greater is the newer.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub struct Place {
+    pub term: u64,
+    pub index: u64,
+}
+
+/// The voters according to the latest membership entry in this node's log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Seat {
+    /// Any other set of voters; plain Raft rules apply.
+    Other,
+    /// This node and its peer.
+    Both,
+    /// Only this node.
+    Sole,
+    /// Only the peer.
+    Outside,
+}
+
+/// The state that a node reports to its peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Says {
+    /// Nothing relevant to two-node mode.
+    Other,
+    /// Both nodes vote.
+    Both,
+    /// The sender is the sole voter.
+    Sole,
+    /// The recipient is the sole voter.
+    Outside,
+    /// The sender has proof of the recipient's death and is about to continue alone.
+    Deciding,
+    /// The sender is shutting down, runs no resources, and will do nothing until it contacts the
+    /// recipient again.
+    Leaving,
+}
+
+/// The message that the two nodes exchange, as both request and response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Hello {
+    /// The sender's incarnation, chosen at random when its daemon started.
+    pub life: u64,
+    /// The sender's state.
+    pub(crate) says: Says,
+    /// Position of the sender's latest membership entry.
+    pub(crate) place: Place,
+    /// The highest term that the sender knows.
+    pub term: u64,
+}
+
+impl Hello {
+    /// Returns the message to send while the membership entry is not yet on disk. A crash could
+    /// lose the entry, and a peer that relied on it would fence a node that then restarts as the
+    /// sole voter.
+    pub fn unwritten(self) -> Self {
+        match self.says {
+            Says::Both if !seeded(Bug::TwoNodeWordBeforeDisk) => Self {
+                says: Says::Other,
+                ..self
+            },
+            _ => self,
+        }
+    }
+}
+
+/// Proof that the peer is dead or has shut down.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Proof {
+    /// A fence device fenced it.
+    Device(String),
+    /// An operator confirmed it.
+    Human(String),
+    /// The peer announced its own shutdown.
+    Left,
+}
+
+impl Proof {
+    /// Returns who fenced the peer or confirmed that it is down.
+    pub fn by(&self) -> &str {
+        match self {
+            Self::Device(by) => by,
+            Self::Human(_) => "a human",
+            Self::Left => "its own word",
+        }
+    }
+}
+
+impl std::fmt::Display for Proof {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Device(by) => write!(f, "fenced by {by}"),
+            Self::Human(who) => write!(f, "confirmed by {who}"),
+            Self::Left => f.write_str("it left"),
+        }
+    }
+}
+
+/// An input to the state machine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// The voters according to the log; sent at startup and after each change.
+    Seated(Seat, Place),
+    /// The peer responded to a request from this incarnation.
+    Answered(Hello),
+    /// The peer sent a request.
+    Asked(Hello),
+    /// The peer has been unresponsive for too long.
+    Silent,
+    /// A fencing attempt requested by this node has finished.
+    Fenced {
+        /// Number of the attempt.
+        number: u64,
+        /// The proof, or why success is not certain.
+        result: Result<Proof, String>,
+    },
+    /// An operator confirmed that the peer is off and did not continue alone.
+    Confirmed(String),
+    /// The proof is on disk.
+    ProofWritten,
+    /// This node is shutting down and runs no more resources.
+    Leave,
+}
+
+/// An action for the driver.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Effect {
+    /// Fence the peer; the result comes back as [`Event::Fenced`] with this number.
+    Fence(u64),
+    /// Write the proof to disk; [`Event::ProofWritten`] follows.
+    WriteProof(Proof),
+    /// Make this node the sole voter in a new term with one atomic disk write, then restart Raft.
+    /// [`Event::Seated`] follows.
+    GoOnAlone,
+    /// Log this message.
+    Say(String),
+}
+
+/// A node's phase in the two-node protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Phase {
+    /// Two-node mode is off; plain Raft rules apply.
+    Off,
+    /// The node has had no contact with its peer since it started, and takes no part in Raft.
+    Waiting,
+    /// The node follows the peer, which has the newer log, and may not fence it.
+    Following,
+    /// The node is in contact with its peer and may fence it.
+    Together,
+    /// The peer is unresponsive and is being fenced. Raft traffic is blocked until the attempt
+    /// ends.
+    Fencing,
+    /// The peer is dead, and the proof is being persisted.
+    Deciding,
+    /// The node is the sole voter.
+    Alone,
+    /// The peer continued alone later than this node did, so this node's data is obsolete.
+    Superseded,
+    /// The node is shutting down.
+    Leaving,
+}
+
+/// Two-node status, for display.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Picture {
+    /// This node's phase.
+    pub phase: Phase,
+    /// The peer's id.
+    pub peer: NodeId,
+    /// How long the peer has been unresponsive, in milliseconds.
+    pub silent_ms: u64,
+    /// Why the last fencing attempt failed.
+    pub failure: Option<String>,
+    /// Proof of the peer's death, if there has been one since this daemon started.
+    pub proof: Option<String>,
+}
+
+impl Picture {
+    /// Describes the status and the next step. `peer` is the peer's name.
+    pub fn text(&self, peer: &str) -> String {
+        let type_here = format!("`crm cluster confirm-off {peer}`");
+        match self.phase {
+            Phase::Off => "off".into(),
+            Phase::Waiting => format!(
+                "waiting for peer {peer}, which may have continued alone; start {peer} or, if \
+                 {peer} is off and did not run without this node, run {type_here} here"
+            ),
+            Phase::Following => {
+                format!(
+                    "following {peer}, whose log is newer; this node votes again once it has \
+                     caught up"
+                )
+            }
+            Phase::Together => match &self.failure {
+                None => {
+                    format!(
+                        "{peer} and this node both vote; either continues alone after fencing the \
+                         other"
+                    )
+                }
+                Some(why) => format!(
+                    "{peer} is not responding and could not be fenced ({why}); retrying. If \
+                     {peer} is off, run {type_here} here"
+                ),
+            },
+            Phase::Fencing => format!(
+                "{peer} is not responding and is being fenced; if it is off, run {type_here} here"
+            ),
+            Phase::Deciding => format!("{peer} is down; this node is about to continue alone"),
+            Phase::Alone => {
+                let proof = self.proof.as_ref();
+                let proof = proof
+                    .map(|by| format!(" ({peer}: {by})"))
+                    .unwrap_or_default();
+                format!(
+                    "running alone{proof}; {peer} votes again once it has returned and caught up"
+                )
+            }
+            Phase::Superseded => format!(
+                "stopped permanently: {peer} continued alone after this node did, so this node's \
+                 data is obsolete; remove this node on {peer} (`crm cluster remove`), delete its \
+                 data directory and join again"
+            ),
+            Phase::Leaving => "leaves".into(),
+        }
+    }
+}
+
+/// The record that is persisted before a node continues alone, and again with the decision.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Record {
+    pub(crate) peer: NodeId,
+    pub(crate) proof: Proof,
+    /// Unix time in seconds.
+    pub(crate) at_s: i64,
+    /// Whether the decision to continue alone was persisted too.
+    pub(crate) alone: bool,
+}

@@ -1,0 +1,53 @@
+//! The daemon runs one cluster node. It connects the state machines to each other, to peers and to
+//! clients.
+//!
+//! Inputs: the node configuration, signals, requests from peers and clients, effects of all state
+//! machines.
+//! Outputs: events for all state machines, CIB writes, responses.
+//! Side effects: any, through the other modules. It contains no decision logic.
+
+use systole_cluster::{
+    agents, alerts, attributes, coordinator, executor, fencer, node, presence, raft, rpc, sbd,
+};
+use systole_core::{cib, graph, policy, seeded, terms, xml};
+use systole_host::{clock, counts, files, process};
+
+mod addresses;
+mod agent_env;
+mod certificates;
+mod command;
+mod containers;
+mod deliver;
+mod diagnostics;
+mod event_metrics;
+pub mod guard;
+mod housekeeping;
+mod log;
+mod notifications;
+mod outcome;
+mod preflight;
+mod reload;
+pub mod remote;
+mod renewal;
+mod report_part;
+mod result_writer;
+mod route;
+mod runtime;
+mod scheduler_inputs;
+mod secrets;
+mod service;
+mod shared;
+#[cfg(any(debug_assertions, feature = "simulation"))]
+pub mod simulation;
+mod start;
+mod stop;
+mod supervisor;
+mod systemd_unit;
+mod voter_replacement;
+mod web_token;
+
+pub use command::{Init, Join, Token, init, join, links, man, schemas, token, unit};
+pub use guard::process::guard_process;
+pub use log::init as start_log;
+pub use start::{Options, run};
+pub use stop::{Stop, stop};

@@ -1,0 +1,63 @@
+//! Demo and test lab: real daemons on simulated hosts, with a switch, a client and a fence device,
+//! all in private namespaces on one machine.
+//!
+//! Inputs: the cluster to build, the fault to inject and the number of rounds.
+//! Outputs: measured outages and a timeline. The end-to-end tests use the same lab.
+//! Side effects: creates namespaces, links and processes, which disappear when it exits.
+
+use systole_cluster::agents;
+use systole_core::xml;
+use systole_host::{clock, net, process};
+
+pub mod lab;
+pub mod namespaces;
+
+pub mod cluster;
+pub mod disk_freezer;
+pub mod disks;
+pub mod impairment;
+pub mod prober;
+pub mod service;
+
+mod chaos;
+mod error;
+mod fence;
+mod host_init;
+mod network;
+mod outages;
+mod report;
+mod run;
+mod soak;
+mod suspicions;
+
+/// Dispatches to a lab entry point (such as `demo`, a host's init, the prober or the fence agent)
+/// if the arguments select one, and returns its exit status. Must be called before any thread is
+/// started.
+pub fn called_as(args: &[String]) -> Option<u8> {
+    let words: Vec<&str> = args.iter().map(String::as_str).collect();
+    let fence_agent = words
+        .first()
+        .is_some_and(|name| name.ends_with("fence_netns"));
+    match words.as_slice() {
+        _ if fence_agent => Some(fence::agent(&words[1..])),
+        [_, "agent", "fence_netns", rest @ ..] => Some(fence::agent(rest)),
+        [_, "demo", rest @ ..] => Some(run::main(rest)),
+        [_, "lab", "chaos", rest @ ..] => Some(chaos::main(rest)),
+        [_, "lab", "calm", rest @ ..] => Some(soak::main(rest)),
+        [_, "lab", "outages", rest @ ..] => Some(outages::main(rest)),
+        [_, "lab-fetch", rest @ ..] => Some(service::fetch_main(rest)),
+        [name, rest @ ..] if name.ends_with("lab-database") => Some(service::database_main(rest)),
+        [_, "lab-host", rest @ ..] => Some(host_init::main(rest)),
+        [_, "lab-writer", rest @ ..] => Some(disks::writer_main(rest)),
+        [_, "lab-prober", rest @ ..] => Some(prober::main(rest)),
+        _ => None,
+    }
+}
+
+// Released library paths.
+#[doc(hidden)]
+pub use disk_freezer as keeper;
+#[doc(hidden)]
+pub use impairment as rough;
+#[doc(hidden)]
+pub use namespaces as enclose;
