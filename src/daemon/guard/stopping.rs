@@ -356,6 +356,9 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
             after: ["stuck".into()].into(),
             ..node.started("fs", &[])
         };
-        assert_eq!(node.stop(vec![fs, stuck]), ["stop stuck", "stop fs"]);
+        let mut calls = node.stop(vec![fs, stuck]);
+        // The hanging stop completes too if it sees its process die before it is killed itself.
+        calls.dedup();
+        assert_eq!(calls, ["stop stuck", "stop fs"]);
     }
 }
