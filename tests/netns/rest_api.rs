@@ -2,13 +2,16 @@
 //! client can resume its event stream at another node.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
+use rustix::process::Signal;
 use serde_json::{Map, Value, json};
+use systole::demo::lab::Job;
 
 use crate::cluster::{Stage, on_stage_of};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "interface::any_node_answers_for_all",
+    "rest_api::any_node_answers_for_all",
     any_node_answers_for_all,
 )];
 
@@ -24,26 +27,42 @@ fn get(stage: &Stage<'_>, host: &str, path: &str) -> Value {
     read.unwrap_or_else(|e| panic!("{host} {path}: {e}: {}{}", answer.out, answer.err))
 }
 
-/// Subscribes to the event stream for some seconds. Returns the file to which the events are
-/// written.
-fn listen(stage: &Stage<'_>, host: &str, heard: &str, seconds: &str) -> std::path::PathBuf {
-    let file = stage.lab.dir().join(format!("heard-by-{host}"));
-    let (to, id) = (
-        file.display().to_string(),
-        format!("Last-Event-ID: {heard}"),
-    );
-    let url = "http://localhost:9664/api/v1/events";
-    let mut argv = vec!["curl", "-sN", "--max-time", seconds, "-o", &to, url];
-    if !heard.is_empty() {
-        argv.extend(["-H", &id]);
+/// A client of the event stream.
+struct Subscriber {
+    job: Job,
+    file: PathBuf,
+}
+
+impl Subscriber {
+    /// Subscribes at a host, after the event `last_id` unless that is empty.
+    fn start(stage: &Stage<'_>, host: &str, last_id: &str) -> Self {
+        let file = stage.lab.dir().join(format!("events-of-{host}"));
+        let (to, id) = (
+            file.display().to_string(),
+            format!("Last-Event-ID: {last_id}"),
+        );
+        let url = "http://localhost:9664/api/v1/events";
+        let mut argv = vec!["curl", "-sN", "-o", &to, url];
+        if !last_id.is_empty() {
+            argv.extend(["-H", &id]);
+        }
+        let job = stage.lab.start(host, "subscriber", &argv, &[]).unwrap();
+        let subscriber = Self { job, file };
+        subscriber.wait(stage, "the first event", |text| text.contains("\nid: "));
+        subscriber
     }
-    stage.lab.start(host, "listener", &argv, &[]).unwrap();
-    let begun = || std::fs::read_to_string(&file).is_ok_and(|text| text.contains("\nid: "));
-    stage
-        .cluster
-        .wait("the first event", 10_000, begun)
-        .unwrap();
-    file
+
+    /// The complete events received so far.
+    fn text(&self) -> String {
+        let mut text = std::fs::read_to_string(&self.file).unwrap_or_default();
+        text.truncate(text.rfind("\n\n").unwrap_or(0));
+        text
+    }
+
+    fn wait(&self, stage: &Stage<'_>, what: &str, holds: impl Fn(&str) -> bool) {
+        let holds = || holds(&self.text());
+        stage.cluster.wait(what, 60_000, holds).unwrap();
+    }
 }
 
 /// Applies events to a status as described in the manual. Returns the last event ID and the count
@@ -58,7 +77,6 @@ fn fold(status: &mut Map<String, Value>, text: &str) -> (String, BTreeMap<String
         let (Some(name), Some(data)) = (fields.get("event"), fields.get("data")) else {
             continue;
         };
-        // The last event may be truncated.
         let Ok(Value::Object(mut data)) = serde_json::from_str(data) else {
             continue;
         };
@@ -156,34 +174,33 @@ fn events(stage: &Stage<'_>) {
     let Value::Object(mut status) = get(stage, "host1", "/status") else {
         panic!("a status")
     };
-    let heard = listen(stage, "host1", "", "8");
+    let create = |id: &str| {
+        let command = ["configure", "primitive", id, "ocf:systole:Dummy"];
+        stage.cluster.crm("host3", &command).unwrap();
+    };
+    let first = Subscriber::start(stage, "host1", "");
+    create("first");
     change(stage, &mut seed, 12);
-    std::thread::sleep(std::time::Duration::from_secs(8));
-    let (last, kinds) = fold(&mut status, &std::fs::read_to_string(heard).unwrap());
-    println!("host1 told {kinds:?}");
-    assert!(kinds.contains_key("change") && kinds.contains_key("operation"));
+    first.wait(stage, "change and operation events", |text| {
+        let (_, kinds) = fold(&mut status.clone(), text);
+        kinds.contains_key("change") && kinds.contains_key("operation")
+    });
+    stage.lab.signal(&first.job, Signal::KILL).unwrap();
+    let (last_id, _) = fold(&mut status, &first.text());
     // Make changes while no client is subscribed.
     change(stage, &mut seed, 4);
-    stage
-        .cluster
-        .crm(
-            "host3",
-            &["configure", "primitive", "last", "ocf:systole:Dummy"],
-        )
-        .unwrap();
-    let heard = listen(stage, "host2", &last, "8");
+    create("last");
+    let second = Subscriber::start(stage, "host2", &last_id);
     change(stage, &mut seed, 8);
-    std::thread::sleep(std::time::Duration::from_secs(8));
-    let text = std::fs::read_to_string(heard).unwrap();
-    assert!(
-        text.contains("\"objects\":[\"last\"]"),
-        "it is told at the other node"
-    );
-    let (_, kinds) = fold(&mut status, &text);
-    println!("host2 told {kinds:?}");
-    assert_eq!(kinds.get("reset"), None, "nothing was missed");
-    let now = get(stage, "host2", "/status");
-    assert!(is_same(&status, &now), "{}\n{now}", Value::from(status));
+    second.wait(stage, "the missed change at the other node", |text| {
+        text.contains("\"objects\":[\"last\"]")
+    });
+    second.wait(stage, "the events to add up to the status", |text| {
+        let mut status = status.clone();
+        let (_, kinds) = fold(&mut status, text);
+        assert_eq!(kinds.get("reset"), None, "nothing was missed");
+        is_same(&status, &get(stage, "host2", "/status"))
+    });
 }
 
 /// A third node serves the transitions of two coordinators, and names any node that it cannot
