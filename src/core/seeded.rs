@@ -160,6 +160,12 @@ pub enum Bug {
     UnmanagedStopped,
     /// Takeover: a restart of the daemon drops its node's transient attributes.
     AttributesDropped,
+    /// Takeover: a restarted daemon with an outdated CIB weakens the guard's stop plan.
+    PlanWeakened,
+    /// Takeover: the boot of a node that joined at an older cluster level is not recorded.
+    BootUnrecorded,
+    /// Takeover: a watchdog releases a migration target that has not promised to reset.
+    ResetAssumed,
 }
 
 impl Bug {
@@ -216,7 +222,7 @@ impl Bug {
     ];
 
     /// The bugs that the scenarios with a loss timeout and stop budgets must detect.
-    pub const TAKEOVER: [Self; 7] = [
+    pub const TAKEOVER: [Self; 9] = [
         Self::SuspectIsLost,
         Self::OwnershipIgnored,
         Self::DeadlineIgnored,
@@ -224,6 +230,8 @@ impl Bug {
         Self::AllContained,
         Self::UnmanagedStopped,
         Self::AttributesDropped,
+        Self::PlanWeakened,
+        Self::BootUnrecorded,
     ];
 
     /// The bugs in two-node mode (no witness) that exploring all interleavings must detect.

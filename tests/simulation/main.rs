@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 
 use systole::daemon::simulation::{SCENARIOS, TAKEOVER_SCENARIOS, hunt, run};
-use systole::seeded::{self, Bug};
+use systole::seeded::Bug;
 
 fn number(name: &str, usual: u64) -> u64 {
     std::env::var(name)
@@ -68,19 +68,8 @@ fn takeover_is_safe_and_short_interruptions_cost_nothing() {
 #[test]
 fn each_takeover_bug_is_found() {
     for bug in Bug::TAKEOVER {
-        let name = match bug {
-            Bug::SuspectIsLost => "interruptions-fencing",
-            Bug::ShortRunLease => "interruptions",
-            Bug::AllContained | Bug::UnmanagedStopped | Bug::AttributesDropped => "takeover-mixed",
-            _ => "takeover",
-        };
-        let scenario = TAKEOVER_SCENARIOS.into_iter().find(|it| it.name == name);
-        let is_wrong = |bug, seed| {
-            seeded::seed(bug);
-            run(seed, scenario, 0, false).wrong.is_some()
-        };
-        let found = (1..=64).find(|seed| is_wrong(Some(bug), *seed) && !is_wrong(None, *seed));
-        println!("{bug:?}: seed {found:?} of {name}");
+        let found = hunt(bug, 1..=64, 0).map(|it| (it.seed, it.scenario, it.wrong));
+        println!("{bug:?}: {found:?}");
         assert!(found.is_some(), "{bug:?} was not found in 64 seeds");
     }
 }

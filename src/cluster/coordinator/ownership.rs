@@ -14,6 +14,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cib::{Cib, Command, Op, Target};
+use crate::seeded::{Bug, seeded};
 use crate::xml::{Element, xpath::literal};
 
 /// What a node does with a resource when its lease ends, from the strictest to the weakest.
@@ -55,7 +56,7 @@ pub struct Undertaking {
 
 impl Undertaking {
     /// The undertaking that satisfies both.
-    pub(crate) fn strictest(self, other: Self) -> Self {
+    pub fn strictest(self, other: Self) -> Self {
         let short = [self.short_lease_ms, other.short_lease_ms];
         Self {
             on_loss: self.on_loss.min(other.on_loss),
@@ -146,7 +147,7 @@ impl<'a> Owner<'a> {
     }
 
     /// The undertaking, if it is still to be carried out and the cluster can rely on it.
-    pub(crate) fn open_undertaking(self) -> Option<Undertaking> {
+    pub fn open_undertaking(self) -> Option<Undertaking> {
         self.undertaking().filter(|it| match it.on_loss {
             OnLoss::Stop => !self.stop_failed(),
             OnLoss::Demote => self.is_promoted(),
@@ -191,7 +192,7 @@ pub fn owners(cib: &Cib) -> impl Iterator<Item = Owner<'_>> {
 }
 
 /// The entries of one node.
-pub(crate) fn owners_on<'a>(cib: &'a Cib, node_id: &'a str) -> impl Iterator<Item = Owner<'a>> {
+pub fn owners_on<'a>(cib: &'a Cib, node_id: &'a str) -> impl Iterator<Item = Owner<'a>> {
     owners(cib).filter(move |owner| owner.node_id() == node_id)
 }
 
@@ -244,10 +245,11 @@ pub(super) fn release_all(node_id: &str) -> Command {
 
 /// Returns the releases that a watchdog proves: the node has carried out its undertakings, or was
 /// reset. The node keeps sending watchdog keepalives while only kept resources run.
-pub(super) fn fulfilled_by_watchdog(cib: &Cib, node_id: &str) -> Vec<Command> {
+pub(crate) fn fulfilled_by_watchdog(cib: &Cib, node_id: &str) -> Vec<Command> {
     let is_bound = |owner: &Owner<'_>| {
         let on_loss = owner.undertaking().map(|it| it.on_loss);
-        matches!(on_loss, Some(OnLoss::Stop | OnLoss::Demote)) || owner.resets_on_loss()
+        let resets = owner.resets_on_loss() || owner.is_incoming() && seeded(Bug::ResetAssumed);
+        matches!(on_loss, Some(OnLoss::Stop | OnLoss::Demote)) || resets
     };
     let bound = owners_on(cib, node_id).filter(is_bound);
     bound.map(Owner::fulfilled).collect()

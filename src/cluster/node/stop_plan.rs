@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::stop_rules::{LocalResources, StopRules};
 use crate::cib::{Cib, Command};
 use crate::coordinator::ownership::{self, OnLoss, Undertaking};
+use crate::seeded::{Bug, seeded};
 use crate::terms::RscId;
 
 /// What the guard does with one resource.
@@ -37,7 +38,8 @@ pub struct StopStep {
 impl StopStep {
     /// The step that applies when this one arrives after `earlier`.
     pub fn following(mut self, earlier: Option<&Self>) -> Self {
-        if let Some(earlier) = earlier.filter(|_| self.is_provisional) {
+        let keeps_earlier = self.is_provisional && !seeded(Bug::PlanWeakened);
+        if let Some(earlier) = earlier.filter(|_| keeps_earlier) {
             self.undertaking = self.undertaking.strictest(earlier.undertaking);
             self.is_incoming |= earlier.is_incoming;
         }
@@ -49,7 +51,7 @@ impl StopStep {
 pub type StopPlan = BTreeMap<RscId, StopStep>;
 
 /// Keeps plan and record in line with the rules and with what runs on the node.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Planner {
     pub(super) rules: Arc<StopRules>,
     pub(super) local: LocalResources,
@@ -173,3 +175,6 @@ impl Planner {
         steps.map(|(id, _)| id.clone()).collect()
     }
 }
+
+#[cfg(test)]
+mod model_check;

@@ -166,7 +166,7 @@ impl Watch {
         now < self.lease_until || self.keep || is_idle()
     }
 
-    fn step(&self, rsc: &RscId) -> Option<&StopStep> {
+    pub(crate) fn step(&self, rsc: &RscId) -> Option<&StopStep> {
         self.plan.get(&RscId::from(rsc.base()))
     }
 

@@ -21,7 +21,8 @@ pub struct Sim {
     /// Scenario: three, three-fencing, three-stateful, three-freeze, five, five-fencing,
     /// two-witness, two-witness-fencing, two-node or hundred. By default each seed picks one
     /// (except hundred). Append `-raised` to three, three-fencing, five or two-node to raise the
-    /// cluster level during the run
+    /// cluster level during the run. At cluster level 3: takeover, takeover-fencing, takeover-five,
+    /// takeover-witness, takeover-mixed, takeover-raised, interruptions or interruptions-fencing
     #[arg(long)]
     scenario: Option<String>,
     /// Inject bursts of faults for this many simulated minutes, at least one burst [default: 30;
@@ -49,7 +50,11 @@ pub fn lab(sim: &Sim) -> ExitCode {
         Some(name) => match Scenario::named(name) {
             Some(scenario) => Some(scenario),
             None => {
-                let names: Vec<_> = super::SCENARIOS.iter().map(|s| s.name).collect();
+                let names: Vec<_> = super::SCENARIOS
+                    .iter()
+                    .chain(&super::TAKEOVER_SCENARIOS)
+                    .map(|s| s.name)
+                    .collect();
                 eprintln!("there is no scenario `{name}`: use {}", names.join(", "));
                 return ExitCode::from(64);
             }
@@ -60,11 +65,12 @@ pub fn lab(sim: &Sim) -> ExitCode {
         Some(name) => match Bug::ALL
             .into_iter()
             .chain(Bug::TWO_NODE)
+            .chain(Bug::TAKEOVER)
             .find(|b| format!("{b:?}") == *name)
         {
             Some(bug) => Some(bug),
             None => {
-                eprintln!("there is no bug `{name}`: use {:?}", Bug::ALL);
+                eprintln!("there is no bug `{name}`: src/core/seeded.rs lists them");
                 return ExitCode::from(64);
             }
         },
@@ -73,6 +79,7 @@ pub fn lab(sim: &Sim) -> ExitCode {
         return hunt_all(sim, bug);
     }
     let minutes = sim.minutes.unwrap_or(if bug.is_some() { 0 } else { 30 });
+    let scenario = scenario.or_else(|| Scenario::for_bug(bug?));
     seed(bug);
     let mut out = std::io::stdout().lock();
     let (begun, mut simulated, mut failed) = (Mono::now(), 0, 0);
@@ -115,6 +122,7 @@ fn hunt_all(sim: &Sim, only: Option<Bug>) -> ExitCode {
     for bug in Bug::ALL
         .into_iter()
         .chain(Bug::TWO_NODE)
+        .chain(Bug::TAKEOVER)
         .filter(|b| only.is_none_or(|o| o == *b))
     {
         let seeds = sim.from..sim.from.saturating_add(sim.seeds);

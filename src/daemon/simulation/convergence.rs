@@ -10,7 +10,7 @@ use crate::raft::two_node::Phase;
 
 impl World {
     /// Returns all nodes except a permanently lost one.
-    fn living(&self) -> impl Iterator<Item = &super::node::Node> {
+    pub(super) fn living(&self) -> impl Iterator<Item = &super::node::Node> {
         let living = self
             .nodes
             .iter()
@@ -114,6 +114,9 @@ impl World {
                     node.name
                 ));
             }
+        }
+        if let Some(wrong) = self.unrecorded_boot() {
+            return Some(wrong);
         }
         let log = any.raft.log.iter();
         let counted: BTreeSet<_> = log

@@ -86,9 +86,10 @@ pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) ->
 /// Returns the report of the first seed that detects a seeded bug, if any. Seeds that also fail
 /// without the bug are skipped.
 pub fn hunt(bug: Bug, seeds: impl IntoIterator<Item = u64>, minutes: u64) -> Option<Report> {
+    let scenario = Scenario::for_bug(bug);
     let wrong = |bug: Option<Bug>, seed: u64| {
         seeded::seed(bug);
-        let report = run(seed, None, minutes, false);
+        let report = run(seed, scenario, minutes, false);
         seeded::seed(None);
         report.wrong.is_some().then_some(report)
     };

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::raft::{Msg, Raft, Write};
+use super::scenario::Takeover;
 use super::two_node::TwoNode;
 use super::world::{Net, Word, World};
 use crate::cib::Cib;
@@ -260,7 +261,9 @@ impl World {
         let _ = node.watch.hear(mono, guard::Word::Hello(1));
         let presence = presence::Machine::new(node.id, incarnation, TIMING);
         node.presence = presence.with_note(node.note);
-        if !self.scenario.raised {
+        let is_raised_later = self.scenario.raised
+            && (self.scenario.takeover == Takeover::Off || now < self.raised_at);
+        if !is_raised_later {
             let level = presence::Event::Level(presence::PROMISES);
             node.presence.step(mono, level, &mut Vec::new());
         }
@@ -295,7 +298,7 @@ impl World {
         node.kept = policy::Kept::default();
         node.wakes = Wakes::default();
         node.idle_until = 0;
-        if self.scenario.raised {
+        if is_raised_later {
             // The daemon learns the cluster level once it has applied enough of its log.
             let rises = self.raised_at.saturating_sub(now) + self.below(1_500);
             self.tell(n, rises, Word::Level);
@@ -318,6 +321,9 @@ impl World {
         self.brain(n, Event::Members(members));
         if self.has_takeover() {
             self.start_takeover(n, power_lost);
+            if !is_raised_later {
+                self.brain(n, Event::OwnershipKept);
+            }
         }
         self.leadership_changed(n);
         self.brain(n, Event::Began);
@@ -376,7 +382,12 @@ impl World {
             }
             Word::GoOnAlone => self.go_on_alone(n),
             Word::Ends(how) => self.ends(n, how),
-            Word::Level => self.presence(n, presence::Event::Level(presence::PROMISES)),
+            Word::Level => {
+                self.presence(n, presence::Event::Level(presence::PROMISES));
+                if self.has_takeover() {
+                    self.brain(n, Event::OwnershipKept);
+                }
+            }
             Word::Net(from, net) => self.heard(n, from, net),
         }
         self.after(n);

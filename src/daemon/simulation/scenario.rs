@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use crate::seeded::Bug;
+
 /// A simulated cluster and its resources.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Scenario {
@@ -153,7 +155,7 @@ pub const SCENARIOS: [Scenario; 13] = [
 ];
 
 /// Scenarios at cluster level 3. They run by name.
-pub const TAKEOVER_SCENARIOS: [Scenario; 7] = [
+pub const TAKEOVER_SCENARIOS: [Scenario; 8] = [
     Scenario {
         name: "takeover",
         takeover: Takeover::Faults,
@@ -183,6 +185,13 @@ pub const TAKEOVER_SCENARIOS: [Scenario; 7] = [
     Scenario {
         name: "takeover-mixed",
         takeover: Takeover::Mixed,
+        ..THREE
+    },
+    Scenario {
+        name: "takeover-raised",
+        takeover: Takeover::Faults,
+        fencing: true,
+        raised: true,
         ..THREE
     },
     Scenario {
@@ -233,6 +242,21 @@ impl Scenario {
             .chain(TAKEOVER_SCENARIOS)
             .chain([HUNDRED]);
         all.find(|s| s.name == name)
+    }
+
+    /// Returns the scenario that a takeover bug needs. Other bugs let the seed pick one.
+    pub(super) fn for_bug(bug: Bug) -> Option<Self> {
+        Self::named(match bug {
+            Bug::SuspectIsLost => "interruptions-fencing",
+            Bug::ShortRunLease => "interruptions",
+            Bug::AllContained
+            | Bug::UnmanagedStopped
+            | Bug::AttributesDropped
+            | Bug::PlanWeakened => "takeover-mixed",
+            Bug::BootUnrecorded => "takeover-raised",
+            _ if Bug::TAKEOVER.contains(&bug) => "takeover",
+            _ => return None,
+        })
     }
 
     /// Returns the number of nodes that run resources, which are the first nodes.

@@ -7,7 +7,7 @@ use super::scenario::{ADDRESS, EXTERNAL, SLOWEST_STOP_MS, Takeover, UNMANAGED};
 use super::world::{Happens, World};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{Cib, Command};
-use crate::coordinator;
+use crate::coordinator::{self, ownership};
 use crate::guard;
 use crate::node::Event;
 use crate::node::stop_plan::StopPlan;
@@ -42,7 +42,6 @@ impl World {
             resumed: !power_lost,
         };
         self.presence(n, presence::Event::Startup(startup));
-        self.brain(n, Event::OwnershipKept);
     }
 
     pub(super) fn set_stop_plan(&mut self, n: usize, plan: &StopPlan, rules: Arc<StopRules>) {
@@ -53,6 +52,38 @@ impl World {
                 .hear(mono, guard::Word::Step(rsc.clone(), Some(step.clone())));
         }
         node.unwritten.rules = Some(rules);
+        self.check_stop_plan(n);
+    }
+
+    /// S19: for a running resource, the guard's plan is at least as strict as the committed record.
+    fn check_stop_plan(&mut self, n: usize) {
+        let newest = self.nodes.iter().max_by_key(|node| node.applied);
+        let record = &newest.expect("a cluster has nodes").state;
+        let node_id = self.nodes[n].id.to_string();
+        for owner in ownership::owners_on(record, &node_id) {
+            let rsc = owner.base();
+            let is_running = self.checks.active.contains_key(&(rsc.to_owned(), n));
+            let step = self.nodes[n].watch.step(&rsc.into());
+            if let (Some(recorded), Some(step)) = (owner.open_undertaking(), step)
+                && is_running
+                && step.undertaking.strictest(recorded) != step.undertaking
+            {
+                let (node, now) = (n + 1, self.now);
+                self.checks.violated(format!(
+                    "S19: the guard of h{node} has a weaker plan for {rsc} than the record at {now}"
+                ));
+            }
+        }
+    }
+
+    /// S20: once the cluster has settled, the CIB names the current boot of every node.
+    pub(super) fn unrecorded_boot(&self) -> Option<String> {
+        let mut nodes = self.living().filter(|_| self.has_takeover());
+        let node = nodes.find(|node| {
+            let state = coordinator::state_of(&node.state, node.id);
+            state.is_some_and(|it| it.get(coordinator::BOOT) != Some(&node.boot.to_string()))
+        })?;
+        Some(format!("S20: the boot of {} is not recorded", node.name))
     }
 
     pub(super) fn tell_local_resources(&mut self, n: usize) {

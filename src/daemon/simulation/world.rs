@@ -218,7 +218,11 @@ impl World {
             told: traced.then(Vec::new),
         };
         if scenario.raised {
-            world.raised_at = 4_000 + world.below(40_000);
+            world.raised_at = match world.has_takeover() {
+                // After the nodes have joined and before the faults, which assume level 3.
+                true => 3_000,
+                false => 4_000 + world.below(40_000),
+            };
         }
         for n in 0..world.nodes.len() {
             world.nodes[n].offset = 100_000 + world.below(10_000_000);

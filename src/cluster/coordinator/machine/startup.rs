@@ -76,7 +76,7 @@ impl Machine {
     /// Returns the write that records the boot id of a node that joined under an older cluster
     /// level or leader.
     pub(super) fn missing_boot(&self, id: NodeId) -> Option<Command> {
-        let is_current = !self.announced.contains(&id);
+        let is_current = !self.announced.contains(&id) && !seeded(Bug::BootUnrecorded);
         let boot = Some(self.startup_of(id).boot).filter(|boot| *boot != 0 && is_current)?;
         let recorded = join::state_of(&self.cib, id)?.get(BOOT);
         let state = Element::new("node_state").with("id", id.to_string());
