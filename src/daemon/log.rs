@@ -17,8 +17,10 @@ const LONGEST: u64 = 16 << 20;
 /// Initializes logging. `SYSTOLE_LOG` sets the filter in tracing's syntax; the default is `info`
 /// for Systole's own messages.
 pub fn init() {
-    let filter = tracing_subscriber::EnvFilter::try_from_env("SYSTOLE_LOG")
-        .unwrap_or_else(|_| "warn,systole=info,openraft=off".into());
+    let filter = std::env::var("SYSTOLE_LOG")
+        .ok()
+        .and_then(|text| tracing_subscriber::EnvFilter::try_new(with_crate_targets(&text)).ok())
+        .unwrap_or_else(|| "warn,systole=info,openraft=off".into());
     let file = std::env::var_os(LOG_FILE).filter(|file| file != "none");
     let file = file.map(|file| open(Path::new(&file)));
     let failed = file.as_ref().and_then(|file| file.as_ref().err());
@@ -50,6 +52,25 @@ pub fn init() {
     }
 }
 
+/// Log targets begin with the name of a crate. This adds them for directives that name a module by
+/// its library path, such as `systole::raft=debug`.
+fn with_crate_targets(filter: &str) -> String {
+    let mut directives = vec![filter.to_owned()];
+    for path in filter
+        .split(',')
+        .filter_map(|it| it.strip_prefix("systole::"))
+    {
+        let (module, rest) = path.split_at(path.find([':', '=', '[']).unwrap_or(path.len()));
+        directives.push(match module {
+            "cli" => format!("systole_cli{rest},systole_admin{rest}"),
+            "daemon" | "web" => format!("systole_{module}{rest}"),
+            "demo" => format!("systole_lab{rest}"),
+            _ => format!("systole_cluster::{path},systole_host::{path}"),
+        });
+    }
+    directives.join(",")
+}
+
 fn open(path: &Path) -> std::io::Result<File> {
     if let Some(dir) = path.parent() {
         std::fs::create_dir_all(dir)?;
@@ -67,5 +88,20 @@ impl tracing_subscriber::fmt::time::FormatTime for Clock {
     fn format_time(&self, w: &mut tracing_subscriber::fmt::format::Writer<'_>) -> std::fmt::Result {
         let now = jiff::Timestamp::from_millisecond(crate::clock::wall_ms()).unwrap_or_default();
         write!(w, "{}", now.strftime("%Y-%m-%dT%H:%M:%S%.3fZ"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn library_paths_select_the_crate_that_has_the_module() {
+        let filter = with_crate_targets("warn,systole::raft=debug,systole::daemon::log=trace");
+        let directives: Vec<&str> = filter.split(',').collect();
+        let own = module_path!().replace("::tests", "=trace");
+        for expected in ["warn", "systole_cluster::raft=debug", &own] {
+            assert!(directives.contains(&expected), "{filter}");
+        }
     }
 }
