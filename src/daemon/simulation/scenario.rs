@@ -292,7 +292,17 @@ impl Scenario {
                 <op id="{id}-mon" name="monitor" interval="5s" timeout="20s"/></operations></primitive>"#
             )
         };
-        let mut resources = primitive("alpha", "Dummy") + &primitive("beta", "Dummy");
+        // The budget of a third-party agent depends on whether its service is seen in its cgroup.
+        let third_party = |id: &str| {
+            primitive(id, "Service")
+                .replace("systole", "vendor")
+                .replace("20s", "8s")
+        };
+        let beta = match self.takeover {
+            Takeover::Mixed => third_party("beta"),
+            _ => primitive("beta", "Dummy"),
+        };
+        let mut resources = primitive("alpha", "Dummy") + &beta;
         let group = primitive("web", "Dummy") + &primitive("vip", "Dummy");
         let _ = write!(resources, r#"<group id="grp">{group}</group>"#);
         resources.extend((0..self.more).map(|n| primitive(&format!("more{n}"), "Dummy")));
@@ -300,9 +310,7 @@ impl Scenario {
             resources += &primitive(ADDRESS, "IPaddr2");
         }
         if self.takeover == Takeover::Mixed {
-            resources += &primitive(EXTERNAL, "Service")
-                .replace("systole", "vendor")
-                .replace("20s", "8s");
+            resources += &third_party(EXTERNAL);
             resources += &primitive(UNMANAGED, "Dummy").replace(
                 "<operations>",
                 r#"<meta_attributes id="um"><nvpair id="um-m" name="is-managed" value="false"/>
