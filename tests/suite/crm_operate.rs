@@ -177,6 +177,23 @@ fn repeated_undo_reverts_successive_changes() {
 }
 
 #[test]
+fn cluster_show_masks_passwords() {
+    let node = Node::start();
+    node.ok("crm configure primitive d ocf:systole:Dummy params passwd=hunter2");
+    let log = node.ok("crm cluster log");
+    let numbers = log
+        .lines()
+        .filter_map(|line| line.split_whitespace().next());
+    let shown: String = numbers
+        .map(|number| node.ok(&format!("crm cluster show {number}")))
+        .collect();
+    assert!(
+        shown.contains("passwd") && !shown.contains("hunter2"),
+        "{shown}"
+    );
+}
+
+#[test]
 fn daemon_stores_secrets_and_cib_copy_allows_offline_changes() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");

@@ -4,6 +4,7 @@ use crate::{
     access::unexpected,
     args::{Cluster, Doctor, Vouching},
     failure::Failure,
+    language::secret::Secrets,
     ops::{cluster::cluster_status, facts::facts_of, node::no_node, object, wait},
     raft::MemberRole,
     rpc::{AdminAnswer, AdminRequest},
@@ -228,10 +229,10 @@ fn log(shell: &mut Shell, request: AdminRequest, with_patch: bool) -> Result<(),
         ))?;
         if with_patch && let Some(patch) = &entry.patch {
             let element = crate::xml::parse(patch.as_bytes(), &crate::xml::Limits::STORED);
-            let text = element.map_or_else(
-                |_| patch.to_string(),
-                |element| crate::xml::write::pretty(&element),
-            );
+            let text = match element {
+                Ok(element) => crate::xml::write::pretty(&Secrets::default().masked(&element)),
+                Err(why) => format!("the diff of this change can't be read ({why})"),
+            };
             shell.say(&text)?;
         }
     }
