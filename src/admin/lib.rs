@@ -20,6 +20,7 @@ pub mod decode;
 pub mod failure;
 pub mod ops;
 pub mod out;
+pub mod reports;
 pub mod scheduler_inputs;
 pub mod schemas;
 pub mod show;

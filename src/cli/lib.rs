@@ -7,10 +7,10 @@
 //! `crate::process`.
 
 use systole_admin::{
-    access, analysis, api_version, bootstrap, change, decode, failure, ops, out, scheduler_inputs,
-    show, terminal, waiting,
+    access, analysis, api_version, bootstrap, change, decode, failure, ops, out, reports,
+    scheduler_inputs, show, terminal, waiting,
 };
-use systole_cluster::{attributes, executor, fencer, raft, rpc};
+use systole_cluster::{attributes, fencer, raft, rpc};
 use systole_core::{cib, graph, language, policy, simulate, terms, xml};
 use systole_host::{balance, blocks, clock, process};
 

@@ -91,6 +91,11 @@ impl Shell {
         writeln!(self.out, "{}", text.trim_end_matches('\n')).map_err(Failure::from)
     }
 
+    /// Prints a report as indented JSON with sorted keys.
+    pub(crate) fn print_json(&mut self, report: &impl serde::Serialize) -> Result<(), Failure> {
+        self.say(&format!("{:#}", crate::show::json_fields::to_json(report)))
+    }
+
     /// Prints text, wrapped to the width of the terminal if there is one.
     pub fn show(&mut self, text: &str) -> Result<(), Failure> {
         match terminal::columns() {

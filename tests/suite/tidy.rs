@@ -53,7 +53,7 @@ const SIBLINGS: [&str; 7] = [
 ];
 
 /// Layers of the crates `admin` and `cli`, lowest first: a file imports its own layer and those below it.
-const CLI: [&str; 28] = [
+const CLI: [&str; 29] = [
     "out",
     "terminal",
     "failure",
@@ -68,6 +68,7 @@ const CLI: [&str; 28] = [
     "show",
     "analysis",
     "change",
+    "reports",
     "import",
     "watch",
     "args",

@@ -1,7 +1,10 @@
-//! Adds normalized fields to JSON output: RFC 3339 times, single-word lowercase states, and loss
-//! proofs. The fields of earlier releases are kept.
+//! Adds normalized fields to JSON output: RFC 3339 times and single-word lowercase states. The
+//! fields of earlier releases are kept.
 
-use serde_json::{Map, Value, json};
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use crate::terms::DateTime;
 
 /// Keys of numeric timestamps: seconds since the Unix epoch, unless the name says otherwise.
 const MOMENTS: [&str; 7] = [
@@ -20,6 +23,45 @@ const STATES: [&str; 2] = ["state", "action"];
 pub fn moment(ms: i64) -> String {
     let at = jiff::Timestamp::from_millisecond(ms);
     at.unwrap_or_default().to_string()
+}
+
+/// Converts a report to JSON. Going through `Value` sorts the keys, as all released output does.
+pub fn to_json(report: &impl Serialize) -> Value {
+    serde_json::to_value(report).expect("reports have only string keys")
+}
+
+/// How a report's time is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TimeFormat {
+    /// `time` is `2026-12-24 12:29:03Z`, and `at` is the same time in RFC 3339 format.
+    Cli,
+    /// `time` is in RFC 3339 format, and there is no `at`.
+    Rfc3339,
+}
+
+/// The time fields of a report, to be flattened into it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct TimeFields {
+    time: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at: Option<String>,
+}
+
+impl TimeFields {
+    /// Formats a Unix time in seconds.
+    pub fn new(time_s: i64, format: TimeFormat) -> Self {
+        let rfc3339 = moment(time_s.saturating_mul(1000));
+        match format {
+            TimeFormat::Cli => Self {
+                time: DateTime::from_epoch(time_s).to_string(),
+                at: Some(rfc3339),
+            },
+            TimeFormat::Rfc3339 => Self {
+                time: rfc3339,
+                at: None,
+            },
+        }
+    }
 }
 
 /// Adds `at` next to `time`, `until_at` next to `until_s`, and `state_word` next to the state of a
@@ -79,18 +121,10 @@ fn with_words(object: &mut Map<String, Value>) {
     }
 }
 
-/// Describes how a node's loss was proven: by `lease` or `watchdog`; any other value names who
-/// fenced it.
-pub fn proven(proof: &str) -> Value {
-    match proof {
-        "lease" | "watchdog" => json!({ "level": proof, "by": null }),
-        by => json!({ "level": "fenced", "by": by }),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn adds_normalized_fields_and_keeps_original_ones() {
@@ -118,6 +152,16 @@ mod tests {
             }]},
         });
         assert_eq!(value, expected);
-        assert_eq!(proven("host1"), json!({"level": "fenced", "by": "host1"}));
+    }
+
+    #[test]
+    fn time_fields_depend_on_the_format() {
+        let fields = |format| to_json(&TimeFields::new(60, format));
+        let cli = json!({"time": "1970-01-01 00:01:00Z", "at": "1970-01-01T00:01:00Z"});
+        assert_eq!(fields(TimeFormat::Cli), cli);
+        assert_eq!(
+            fields(TimeFormat::Rfc3339),
+            json!({"time": "1970-01-01T00:01:00Z"})
+        );
     }
 }

@@ -41,7 +41,7 @@ pub use agent_result::by_hand;
 pub use bans::{ban_elements, ban_list};
 pub use fencing::Fencing;
 pub use history::{node_history, operations};
-pub use moves::{move_list, move_values};
+pub use moves::move_list;
 pub use nodes::{NodeWords, mixed_version, node_list, node_name, node_words};
 #[doc(hidden)]
 pub use operation_list::recorded;
@@ -61,3 +61,5 @@ pub use watchdog::LocalWatchdog;
 // Released library paths.
 #[doc(hidden)]
 pub use crate::ops::config_history::Wish;
+#[doc(hidden)]
+pub use crate::reports::status::move_values;

@@ -1,7 +1,5 @@
 //! Formats `move` and `ban` constraints with their author, age and expiry.
 
-use serde_json::{Value, json};
-
 use super::page::Entry;
 use crate::{ops::config_history::Wish, terms::span};
 
@@ -43,25 +41,6 @@ fn seconds(seconds: i64) -> String {
             .unwrap_or(0)
             .saturating_mul(1000),
     )
-}
-
-/// Returns the constraints as JSON values.
-pub fn move_values(wishes: &[Wish], now_s: i64) -> Vec<Value> {
-    let value = |wish: &Wish| {
-        let it = &wish.what;
-        json!({
-            "id": it.id,
-            "resource": it.rsc,
-            "node": it.node,
-            "ban": it.ban,
-            "role": it.role,
-            "until": it.until_s,
-            "remaining_s": it.until_s.map(|end| (end - now_s).max(0)),
-            "by": wish.by,
-            "since": wish.since_s,
-        })
-    };
-    wishes.iter().map(value).collect()
 }
 
 #[cfg(test)]

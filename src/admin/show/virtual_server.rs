@@ -1,7 +1,5 @@
-//! Formats the status of virtual servers and VRRP speakers as text and JSON. Each node publishes
-//! the status of its own instances in node attributes. // spec keepalived §9.6
-
-use serde_json::{Value, json};
+//! Formats the status of virtual servers and VRRP speakers as text. Each node publishes the
+//! status of its own instances in node attributes. // spec keepalived §9.6
 
 use crate::{
     balance::status::{Picture, Server},
@@ -119,7 +117,7 @@ pub(crate) fn of_picture(picture: &Picture, now_s: i64) -> String {
 }
 
 /// Returns the effective weight and the configured weight of all real servers.
-fn weights(picture: &Picture) -> (u64, u64) {
+pub(crate) fn weights(picture: &Picture) -> (u64, u64) {
     let sum = |weight: fn(&Server) -> u32| {
         let weights = picture.servers.iter().map(|it| u64::from(weight(it)));
         weights.sum::<u64>()
@@ -220,75 +218,6 @@ pub(crate) fn of_story(story: &Story) -> String {
         ),
         None => story.text.clone(),
     }
-}
-
-/// Returns a primitive's status as a JSON key and value.
-pub fn values(facts: &Facts, rsc: RscIdx) -> Option<(&'static str, Value)> {
-    let it = &facts.rscs[rsc];
-    let id = it.xml_id.as_str();
-    let is_here = |node: &NodeIdx| it.active.contains(node);
-    let name = |node: NodeIdx| facts.nodes[node].name.as_str();
-    if is_virtual_server(it) {
-        let all = pictures(facts, id).into_iter();
-        let all = all.filter(|(node, _)| is_here(node));
-        let all = all.map(|(node, picture)| picture_value(name(node), &picture));
-        return Some(("virtual_server", all.collect()));
-    }
-    if is_speaker(it) {
-        let all = stories(facts, id).into_iter();
-        let all = all.filter(|(node, _)| is_here(node));
-        let all = all.map(|(node, story)| story_value(name(node), &story));
-        return Some(("vrrp", all.collect()));
-    }
-    None
-}
-
-fn picture_value(node: &str, picture: &Picture) -> Value {
-    let (weight, all) = weights(picture);
-    let servers = picture.servers.iter().map(|it| {
-        let trouble = it.trouble.as_ref();
-        json!({
-            "server": it.at.to_string(),
-            "up": trouble.is_none(),
-            "weight": it.weight,
-            "configured_weight": it.of,
-            "drained": it.drained,
-            "connections": it.connections,
-            "check": trouble.map(|it| &it.check),
-            "reason": trouble.map(|it| &it.why),
-            "down_since": trouble.map(|it| it.since_s),
-        })
-    });
-    json!({
-        "node": node,
-        "plane": picture.plane,
-        "quorum": picture.quorum,
-        "needed_weight": picture.needs,
-        "weight": weight,
-        "configured_weight": all,
-        "servers": servers.collect::<Vec<_>>(),
-        "sorry_server": picture.sorry.map(|at| at.to_string()),
-        "lacks": picture.lacks,
-        "switched_off": picture.off,
-        "rival": picture.rival,
-    })
-}
-
-fn story_value(node: &str, story: &Story) -> Value {
-    json!({
-        "node": node,
-        "state": story.state,
-        "since": story.since_s,
-        "text": story.text,
-        "priority": story.priority,
-        "master": story.master.map(|from| from.to_string()),
-        "master_priority": story.master_priority,
-        "mac": story.mac,
-        "dropped": story.refused.as_ref().map(|it| json!({
-            "from": it.from.to_string(),
-            "reason": it.why,
-        })),
-    })
 }
 
 #[cfg(test)]

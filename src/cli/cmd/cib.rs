@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
-
 use crate::{
     args::{Cib, Committing},
     cib,
@@ -11,12 +9,10 @@ use crate::{
     language::Secrets,
     ops::config_history::{configuration, entries, entry, recall},
     raft::HistoryEntry,
+    reports::changes::ChangeReport,
     rpc::AdminRequest,
     shell::Shell,
-    show::{
-        changes::{NO_DIFFERENCE, line, lines_changed, text_of},
-        json_fields::moment,
-    },
+    show::changes::{NO_DIFFERENCE, line, lines_changed, text_of},
     terms::CrmExit,
     xml::{Element, Limits, parse, write},
 };
@@ -35,7 +31,7 @@ pub fn run(shell: &mut Shell, command: Cib) -> Result<(), Failure> {
         } => {
             let entry = entry(&mut *shell.access, number)?;
             if json {
-                shell.say(&format!("{:#}", as_json(&entry)))
+                shell.print_json(&ChangeReport::from(&entry))
             } else {
                 show(shell, &entry, xml, full)
             }
@@ -86,11 +82,11 @@ pub(super) fn back_to(
     super::commit::commit(shell, how, false)
 }
 
-fn log(shell: &mut Shell, last: usize, as_values: bool) -> Result<(), Failure> {
+fn log(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {
     let entries = entries(&mut *shell.access, AdminRequest::Log { last })?;
-    if as_values {
-        let values: Vec<Value> = entries.iter().map(as_json).collect();
-        return shell.say(&format!("{:#}", Value::from(values)));
+    if json {
+        let reports: Vec<ChangeReport> = entries.iter().map(ChangeReport::from).collect();
+        return shell.print_json(&reports);
     }
     if entries.is_empty() {
         return shell.say("no changes are recorded");
@@ -99,26 +95,6 @@ fn log(shell: &mut Shell, last: usize, as_values: bool) -> Result<(), Failure> {
         shell.say(&line(entry))?;
     }
     Ok(())
-}
-
-/// Formats a history entry as JSON, with secrets masked.
-#[doc(hidden)]
-pub fn as_json(entry: &HistoryEntry) -> Value {
-    json!({
-        "number": entry.number,
-        "index": entry.index,
-        "time": entry.time_s,
-        "at": moment(entry.time_s.saturating_mul(1000)),
-        "version": entry.version,
-        "client": entry.client,
-        "user": entry.user,
-        "uid": entry.uid,
-        "node": entry.node,
-        "comment": entry.comment,
-        "objects": entry.objects,
-        "patch": entry.patch.as_deref().and_then(masked),
-        "configuration": entry.configuration.as_deref().and_then(masked),
-    })
 }
 
 fn show(shell: &mut Shell, entry: &HistoryEntry, xml: bool, full: bool) -> Result<(), Failure> {
@@ -156,12 +132,6 @@ fn pretty(patch: &str) -> String {
              configuration"
         ),
     }
-}
-
-/// Returns compact XML with secrets masked; `None` if it cannot be parsed.
-fn masked(xml: &str) -> Option<String> {
-    let element = parse(xml.as_bytes(), &Limits::STORED).ok()?;
-    Some(write::compact(&Secrets::default().masked(&element)))
 }
 
 fn diff(shell: &mut Shell, from: u64, to: Option<u64>, xml: bool) -> Result<(), Failure> {

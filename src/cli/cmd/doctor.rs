@@ -1,48 +1,19 @@
 //! `crm doctor`: reports latent problems that cause no failure yet.
 
-use serde_json::{Value, json};
-
 use crate::{
-    access::Access,
-    analysis::doctor::{Finding, Patient, Severity, examine, request},
+    analysis::doctor::{Finding, Severity},
     args::Doctor,
-    clock,
     failure::Failure,
-    ops::{
-        cluster::{cluster_status, reports},
-        facts::facts_of,
-    },
+    reports::doctor::run_checks,
     shell::Shell,
     terms::CrmExit,
 };
 
-/// Runs all checks.
-#[doc(hidden)]
-pub fn found(access: &mut dyn Access) -> Result<Vec<Finding>, Failure> {
-    let cib = access.cib()?;
-    let facts = facts_of(&cib);
-    let (cluster, nodes) = if access.live() {
-        let cluster = cluster_status(access)?;
-        let nodes = reports(access, request(&facts, &cluster))?;
-        (Some(cluster), nodes)
-    } else {
-        (None, Vec::new())
-    };
-    Ok(examine(&Patient {
-        cib: &cib,
-        facts: &facts,
-        cluster: cluster.as_ref(),
-        nodes: &nodes,
-        now_s: clock::wall_s(),
-    }))
-}
-
 /// Runs all checks and prints the findings.
 pub fn run(shell: &mut Shell, doctor: &Doctor) -> Result<(), Failure> {
-    let found = found(&mut *shell.access)?;
+    let found = run_checks(&mut *shell.access)?;
     if doctor.json {
-        let values: Vec<Value> = found.iter().map(as_json).collect();
-        shell.say(&format!("{:#}", Value::from(values)))?;
+        shell.print_json(&found)?;
     } else if found.is_empty() {
         shell.say("no problems found")?;
     } else {
@@ -76,21 +47,4 @@ fn as_text(it: &Finding) -> String {
         format!("\n    fix: {}", it.command)
     };
     format!("{word}: {}\n    {}{command}", it.what, it.why)
-}
-
-/// Formats a finding as JSON.
-#[doc(hidden)]
-pub fn as_json(it: &Finding) -> Value {
-    json!({
-        "severity": match it.severity {
-            Severity::Danger => "danger",
-            Severity::Warning => "warning",
-            Severity::Note => "note",
-        },
-        "kind": it.kind,
-        "object": it.object,
-        "what": it.what,
-        "why": it.why,
-        "command": it.command,
-    })
 }

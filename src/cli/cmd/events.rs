@@ -1,28 +1,14 @@
-//! `crm history log`: a timeline built from the cluster's own records of configuration changes,
-//! transitions, resource operations and fencing. It does not depend on the systemd journal.
-//!
-//! Changes are stored on every node, fencing by the fencers, and operations in the CIB status. The
-//! status holds only the latest run of each operation, but each saved scheduler input contains the
-//! status of its time.
+//! `crm history log`: filters and prints the cluster's event timeline.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
-use serde_json::{Value, json};
-
-use super::{history, history_inspect};
 use crate::{
-    access::Access,
-    analysis::events::{Event, Kind, Operations, done_by_agents, remembered},
-    cib::Cib,
+    analysis::events::{Event, Kind},
     failure::Failure,
-    ops::{object, transition_archive},
+    reports::events::{EventReport, collect, resolve_filter},
     rpc::Paths,
-    scheduler_inputs,
-    shell::{Shell, View},
-    show::json_fields::moment,
+    shell::Shell,
     terms::{CrmExit, DateTime},
-    xml::Element,
 };
 
 /// Filter and output options.
@@ -47,7 +33,9 @@ fn asked_for(
 ) -> Result<Vec<Event>, Failure> {
     let view = &shell.past;
     let data = &Paths::from_env().data;
-    let mut events = collect(&mut *shell.access, data, asked.last, view)?;
+    let mut events = collect(&mut *shell.access, data, asked.last, &|line| {
+        view.shows(line)
+    })?;
     events.retain(|event| {
         view.shows_time(event.time_s)
             && from_s.is_none_or(|from_s| event.time_s >= from_s)
@@ -62,7 +50,7 @@ fn asked_for(
 /// Prints search tags for a period: whether there was a failure, fencing or a configuration change,
 /// and the resources that had operations.
 pub(super) fn tags(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
-    let (words, from_s) = meant(&shell.cib()?, &asked.words)?;
+    let (words, from_s) = resolve_filter(&shell.cib()?, &asked.words)?;
     let events = asked_for(shell, asked, &words, from_s)?;
     shell.say(&tags_of(&events).join(" "))
 }
@@ -85,13 +73,13 @@ fn tags_of(events: &[Event]) -> Vec<&str> {
 
 /// Prints the timeline.
 pub(super) fn run(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
-    let (words, from_s) = meant(&shell.cib()?, &asked.words)?;
+    let (words, from_s) = resolve_filter(&shell.cib()?, &asked.words)?;
     let events = asked_for(shell, asked, &words, from_s)?;
     let newest = events.len().saturating_sub(asked.last);
     let (older, shown) = events.split_at(newest);
     if asked.json {
-        let values: Vec<Value> = shown.iter().map(as_json).collect();
-        return shell.say(&format!("{:#}", Value::from(values)));
+        let reports: Vec<EventReport> = shown.iter().map(EventReport::from).collect();
+        return shell.print_json(&reports);
     }
     if shown.is_empty() {
         let about = match words.as_slice() {
@@ -116,129 +104,9 @@ pub(super) fn run(shell: &mut Shell, asked: &Asked) -> Result<(), Failure> {
     shell.say(&format!("Daemon and agent logs: {more}"))
 }
 
-/// Resolves arguments to node and resource names, and to the start time of a named transition.
-fn meant(cib: &Cib, words: &[String]) -> Result<(Vec<String>, Option<i64>), Failure> {
-    let known = names_in(cib.root());
-    let (mut names, mut from_s) = (Vec::new(), None);
-    for word in words {
-        if known.contains(word.as_str()) {
-            names.push(word.clone());
-            // The operations of a group or clone are recorded for its members.
-            let whole = object::resource(cib.root(), word).map(|(element, _)| element);
-            let inside = whole.into_iter().flat_map(Element::descendants);
-            let inside = inside.filter(|element| object::is_resource(element.tag()));
-            names.extend(inside.filter_map(Element::id).map(str::to_owned));
-        } else if word.starts_with('-') || scheduler_inputs::Name::parse(word).is_some() {
-            from_s = Some(history_inspect::time_of(word)?);
-        } else {
-            let text = format!("there is no node, resource or transition {word:?}");
-            return Err(Failure::new(CrmExit::NO_SUCH, text)
-                .cure("crm node show, crm resource status and crm history list them"));
-        }
-    }
-    Ok((names, from_s))
-}
-
-/// Returns the names of all nodes and resources, including those that exist only in the history.
-fn names_in(root: &Element) -> BTreeSet<&str> {
-    let all = root.descendants();
-    all.filter_map(|element| match element.tag() {
-        "node" | "node_state" => element.get("uname"),
-        "primitive" | "group" | "clone" | "master" | "bundle" | "lrm_resource" => element.id(),
-        _ => None,
-    })
-    .collect()
-}
-
-/// Returns as JSON the events since `since_s` for these nodes and resources, or for all if none are
-/// given.
-pub fn recorded(
-    access: &mut dyn Access,
-    data: &Path,
-    about: &[String],
-    since_s: Option<i64>,
-    last: usize,
-) -> Result<Vec<Value>, Failure> {
-    let (names, _) = meant(&access.cib()?, about)?;
-    let mut events = collect(access, data, last, &View::default())?;
-    events.retain(|event| {
-        since_s.is_none_or(|since_s| event.time_s >= since_s)
-            && (names.is_empty() || names.iter().any(|name| event.about.contains(name)))
-    });
-    events.sort();
-    let newest = events.len().saturating_sub(last);
-    Ok(events[newest..].iter().map(as_json).collect())
-}
-
-fn collect(
-    access: &mut dyn Access,
-    data: &Path,
-    last: usize,
-    view: &View,
-) -> Result<Vec<Event>, Failure> {
-    let cib = access.cib()?;
-    let mut operations = Operations::new();
-    done_by_agents(cib.root(), &mut operations);
-    let mut events = transitions(access, data, last, view, &mut operations);
-    events.extend(operations.into_values());
-    if access.live() {
-        events.extend(remembered(access)?);
-    }
-    Ok(events)
-}
-
-/// Returns the transitions saved on all nodes that respond.
-fn transitions(
-    access: &mut dyn Access,
-    data: &Path,
-    last: usize,
-    view: &View,
-    operations: &mut Operations,
-) -> Vec<Event> {
-    let all = transition_archive::list(access, data, last).unwrap_or_default();
-    let mut events = Vec::new();
-    for name in &all.found {
-        // The input may have been overwritten since it was listed.
-        let Ok(kept) = transition_archive::read(access, data, name) else {
-            continue;
-        };
-        done_by_agents(&kept.cib, operations);
-        let (time_s, mut line) = history::line(name, &kept);
-        line.deeds.retain(|deed| view.shows(deed));
-        let what = match line.deeds.as_slice() {
-            [] => format!("{} actions", line.actions),
-            deeds => deeds.join(", "),
-        };
-        let named = names_in(&kept.cib);
-        let about = line.deeds.iter().flat_map(|deed| history::words(deed));
-        let about = about.filter(|word| named.contains(word));
-        events.push(Event {
-            time_s,
-            kind: Kind::Transition,
-            number: i64::from(name.name.number),
-            text: format!("{name}: {what}"),
-            about: about.map(str::to_owned).collect(),
-            failed: false,
-            routine: false,
-            took_ms: None,
-        });
-    }
-    events
-}
-
 fn as_text(event: &Event) -> String {
     let time = DateTime::from_epoch(event.time_s);
     format!("{time}  {:<10}  {}", event.kind.word(), event.text)
-}
-
-fn as_json(event: &Event) -> Value {
-    json!({
-        "time": event.time_s,
-        "at": moment(event.time_s.saturating_mul(1000)),
-        "kind": event.kind.word(),
-        "text": event.text,
-        "about": event.about,
-    })
 }
 
 /// Returns the `journalctl` command for a time range.

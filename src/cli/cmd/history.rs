@@ -3,40 +3,19 @@
 
 use std::path::Path;
 
-use serde_json::{Value, json};
-
 use crate::{
-    access::Access,
     args::History,
     failure::Failure,
-    ops::{
-        plan::summary,
-        transition_archive::{self, Kept},
-    },
-    policy::{Input, schedule},
+    ops::transition_archive,
+    reports::transitions::{TransitionReport, split_words},
     rpc::Paths,
     scheduler_inputs,
     shell::Shell,
     terms::{CrmExit, DateTime},
-    xml::Element,
 };
 
 /// Default number of actions shown per transition.
 const DEEDS: usize = 3;
-
-/// Summary of one transition.
-#[doc(hidden)]
-pub struct Line {
-    name: String,
-    /// The name in the form that commands accept.
-    shown: String,
-    coordinator: Option<String>,
-    transition: Option<i64>,
-    time: String,
-    version: String,
-    pub(crate) actions: usize,
-    pub(crate) deeds: Vec<String>,
-}
 
 /// Lists the transitions or runs a subcommand.
 pub fn run(shell: &mut Shell, history: History) -> Result<(), Failure> {
@@ -78,47 +57,11 @@ fn none_kept_in(data: &Path) -> Failure {
         .cure("transitions are saved on the coordinator; see crm status")
 }
 
-/// Returns the latest transitions of all nodes, oldest first, and the nodes whose transitions are
-/// unavailable.
-#[doc(hidden)]
-pub fn of_all(
-    access: &mut dyn Access,
-    data: &Path,
-    last: usize,
-) -> Result<(Vec<Line>, Vec<transition_archive::Missing>), Failure> {
-    let all = transition_archive::list(access, data, last)?;
-    // The input may have been overwritten since it was listed.
-    let found = all.found.iter().filter_map(|kept| {
-        let saved = transition_archive::read(access, data, kept).ok()?;
-        Some(line(kept, &saved).1)
-    });
-    Ok((found.collect(), all.missing))
-}
-
-/// Summarizes one transition saved on `node`.
-#[doc(hidden)]
-pub fn of_one(node: &str, saved: &scheduler_inputs::Saved) -> Line {
-    let kept = Kept {
-        kept_ms: 0,
-        name: saved.name,
-        node: Some(node.to_owned()),
-        own: false,
-    };
-    line(&kept, saved).1
-}
-
 /// Prints the latest transitions that match the session's filters.
 pub(super) fn list(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {
     let lines = lines(shell, last)?;
     if json {
-        let named = |line: &Line| {
-            let mut value = as_json(line);
-            // Use the name in the form that other commands accept.
-            value["input"] = line.shown.clone().into();
-            value
-        };
-        let values: Vec<Value> = lines.iter().map(named).collect();
-        return shell.say(&format!("{:#}", Value::from(values)));
+        return shell.print_json(&lines);
     }
     let deeds = shell.past.deeds.unwrap_or(DEEDS);
     let texts: Vec<String> = lines.iter().map(|line| as_text(line, deeds)).collect();
@@ -129,9 +72,9 @@ pub(super) fn list(shell: &mut Shell, last: usize, json: bool) -> Result<(), Fai
 pub(super) fn about(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let mut found = Vec::new();
     for mut line in lines(shell, usize::MAX)? {
-        line.deeds
-            .retain(|deed| self::words(deed).any(|part| words.iter().any(|word| word == part)));
-        if !line.deeds.is_empty() {
+        line.summary
+            .retain(|deed| split_words(deed).any(|part| words.iter().any(|word| word == part)));
+        if !line.summary.is_empty() {
             found.push(as_text(&line, usize::MAX));
         }
     }
@@ -143,12 +86,7 @@ pub(super) fn about(shell: &mut Shell, words: &[String]) -> Result<(), Failure> 
     shell.say(&found.join("\n"))
 }
 
-/// Splits a summary line into words.
-pub(super) fn words(deed: &str) -> impl Iterator<Item = &str> {
-    deed.split(|c: char| c.is_whitespace() || "(),:'".contains(c))
-}
-
-fn lines(shell: &mut Shell, last: usize) -> Result<Vec<Line>, Failure> {
+fn lines(shell: &mut Shell, last: usize) -> Result<Vec<TransitionReport>, Failure> {
     let data = &Paths::from_env().data;
     let all = transition_archive::list(&mut *shell.access, data, last)?;
     for missing in &all.missing {
@@ -161,9 +99,9 @@ fn lines(shell: &mut Shell, last: usize) -> Result<Vec<Line>, Failure> {
     for kept in &all.found {
         match transition_archive::read(&mut *shell.access, data, kept) {
             Ok(saved) => {
-                let (time_s, mut line) = line(kept, &saved);
-                line.deeds.retain(|deed| shell.past.shows(deed));
-                if shell.past.shows_time(time_s) {
+                let mut line = TransitionReport::new(kept, &saved);
+                line.summary.retain(|deed| shell.past.shows(deed));
+                if shell.past.shows_time(line.time_s) {
                     lines.push(line);
                 }
             }
@@ -174,66 +112,22 @@ fn lines(shell: &mut Shell, last: usize) -> Result<Vec<Line>, Failure> {
     Ok(lines)
 }
 
-/// Returns the start time and summary of a saved transition.
-pub(super) fn line(kept: &Kept, saved: &scheduler_inputs::Saved) -> (i64, Line) {
-    let cib = &saved.cib;
-    let now_s = cib.get("execution-date").and_then(|text| text.parse().ok());
-    let now_s = now_s.unwrap_or(0);
-    let input = Input {
-        causes: false,
-        sanitized: saved.transition.is_none(),
-        ..crate::clock::input_at(now_s)
-    };
-    let outcome = schedule(cib, &input);
-    let line = Line {
-        name: saved.name.to_string(),
-        shown: kept.to_string(),
-        coordinator: kept.node.clone().or_else(|| coordinator(cib)),
-        transition: saved.transition,
-        time: DateTime::from_epoch(now_s).to_string(),
-        version: crate::cib::Version::of(cib).to_string(),
-        actions: outcome.graph.synapses.len(),
-        deeds: summary(&outcome),
-    };
-    (now_s, line)
-}
-
-/// Returns the name of the DC recorded in the CIB.
-fn coordinator(cib: &Element) -> Option<String> {
-    let id = cib.get("dc-uuid")?;
-    let nodes = cib.child("configuration")?.child("nodes")?;
-    let node = nodes.children().find(|node| node.id() == Some(id))?;
-    node.get("uname").map(str::to_owned)
-}
-
-fn as_text(line: &Line, deeds: usize) -> String {
+fn as_text(line: &TransitionReport, deeds: usize) -> String {
     let number = line
         .transition
         .map_or_else(String::new, |n| format!(" transition {n}"));
     let mut out = format!(
         "{:<14} {}{number}, CIB {}, {} actions",
-        line.shown, line.time, line.version, line.actions
+        line.input,
+        DateTime::from_epoch(line.time_s),
+        line.version,
+        line.actions
     );
-    for deed in line.deeds.iter().take(deeds) {
+    for deed in line.summary.iter().take(deeds) {
         out.push_str(&format!("\n    {deed}"));
     }
-    if line.deeds.len() > deeds {
-        out.push_str(&format!("\n    and {} more", line.deeds.len() - deeds));
+    if line.summary.len() > deeds {
+        out.push_str(&format!("\n    and {} more", line.summary.len() - deeds));
     }
     out
-}
-
-/// Formats a transition summary as JSON.
-#[doc(hidden)]
-pub fn as_json(line: &Line) -> Value {
-    json!({
-        "input": line.name,
-        "transition": line.transition,
-        "time": line.time,
-        "at": line.time.replacen(' ', "T", 1),
-        "version": line.version,
-        "actions": line.actions,
-        "summary": line.deeds,
-        "coordinator": line.coordinator,
-    })
 }

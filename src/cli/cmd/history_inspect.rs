@@ -13,7 +13,7 @@ use crate::{
     graph,
     language::{Document, Secrets},
     ops::facts::facts_of,
-    policy::{Input, schedule},
+    reports::{explain::load_transition, transitions},
     rpc::Paths,
     scheduler_inputs,
     shell::Shell,
@@ -158,21 +158,12 @@ struct Kept {
     time_s: i64,
 }
 
-impl Kept {
-    fn of(root: Element) -> Self {
-        let time = root
-            .get("execution-date")
-            .and_then(|text| text.parse().ok());
-        Kept {
-            time_s: time.unwrap_or_else(clock::wall_s),
-            root,
-        }
-    }
-}
-
 fn read(input: &str) -> Result<Kept, Failure> {
-    let cib = explain::past_cib(&Paths::from_env().data, input)?;
-    Ok(Kept::of(cib.into_root()))
+    let (asked, _) = load_transition(&Paths::from_env().data, input)?;
+    Ok(Kept {
+        time_s: asked.input.now_s,
+        root: asked.cib.into_root(),
+    })
 }
 
 fn cib_of(shell: &mut Shell, input: &str) -> Result<Cib, Failure> {
@@ -212,25 +203,6 @@ impl Form {
     }
 }
 
-/// Renders a saved transition as SVG.
-#[doc(hidden)]
-pub fn svg(kept: scheduler_inputs::Saved) -> String {
-    let kept = Kept::of(kept.cib);
-    drawn(&kept.root, kept.time_s, Form::Svg)
-}
-
-fn drawn(root: &Element, now_s: i64, form: Form) -> String {
-    let input = Input {
-        causes: false,
-        ..clock::input_at(now_s)
-    };
-    let graph = schedule(root, &input).graph;
-    match form {
-        Form::Svg => graph::svg(&graph),
-        Form::Dot => graph::Drawing::of(&graph).to_string(),
-    }
-}
-
 /// Renders the transition computed from this CIB.
 pub(super) fn picture(
     shell: &mut Shell,
@@ -239,7 +211,11 @@ pub(super) fn picture(
     form: Form,
     file: Option<&str>,
 ) -> Result<(), Failure> {
-    let text = drawn(root, now_s, form);
+    let graph = transitions::compute_graph(root, now_s);
+    let text = match form {
+        Form::Svg => graph::svg(&graph),
+        Form::Dot => graph::Drawing::of(&graph).to_string(),
+    };
     match file {
         Some(file) => access::store(file.as_ref(), &text),
         None => shell.say(&text),
@@ -330,11 +306,6 @@ fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
     })?;
     shell.past.without.push(pattern);
     Ok(())
-}
-
-/// Returns the start time of a transition.
-pub(super) fn time_of(input: &str) -> Result<i64, Failure> {
-    read(input).map(|kept| kept.time_s)
 }
 
 // Released library paths.

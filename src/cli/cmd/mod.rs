@@ -14,8 +14,7 @@ mod conflicting_attributes;
 pub mod doctor;
 pub mod drill;
 mod edit;
-#[doc(hidden)]
-pub mod events;
+pub(crate) mod events;
 pub mod explain;
 pub mod history;
 pub mod history_inspect;

@@ -5,10 +5,10 @@ use std::{
     time::Duration,
 };
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
-    access::{self, Access},
+    access,
     analysis::{problems, takeover},
     args::{Status, StatusWord},
     cib::Cib,
@@ -19,15 +19,14 @@ use crate::{
         config_history::wishes,
         facts::facts_of,
     },
-    policy::{
-        RscIdx,
-        facts::{Facts, Kind},
-    },
+    policy::facts::Facts,
     raft::{Member, MemberRole},
+    reports,
     rpc::{ClusterStatus, DISK_FULL_MIB, DISK_HANGS_MS, TrialNote},
     shell::Shell,
     show::{
         self, Entry, Fencing, Page, Wanted,
+        json_fields::{self, to_json},
         monitor::{self, Change, Form, Look, Sections},
     },
     terminal::{
@@ -114,22 +113,10 @@ fn by_sections(status: &Status) -> Option<Look> {
     Some(look)
 }
 
-/// Returns the full status as JSON.
-#[doc(hidden)]
-pub fn value(access: &mut dyn Access) -> Result<Value, Failure> {
-    let (cib, cluster) = access.whole()?;
-    let wishes = wishes(access, &cib);
-    let mut value = as_json(&cib, &facts_of(&cib), cluster.as_ref());
-    value["moves"] = show::move_values(&wishes, clock::wall_s()).into();
-    let trial = cluster.as_ref().and_then(|cluster| cluster.trial.as_ref());
-    value["trial"] = serde_json::to_value(trial).unwrap_or_default();
-    show::json_fields::beside(&mut value);
-    Ok(value)
-}
-
 fn text(shell: &mut Shell, status: &Status) -> Result<String, Failure> {
     if status.json {
-        let value = value(&mut *shell.access)?;
+        let mut value = to_json(&reports::status::build(&mut *shell.access)?);
+        json_fields::beside(&mut value);
         return Ok(format!("{value:#}"));
     }
     let (cib, cluster) = shell.access.whole()?;
@@ -406,122 +393,6 @@ fn on_trial(trial: &TrialNote) -> String {
         trial.number,
         crate::terms::span::readable(left * 1000)
     )
-}
-
-/// Formats the status as JSON. The schema is stable.
-pub(crate) fn as_json(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Value {
-    let protections = show::protections(cib, facts);
-    let protection = |name: &str| {
-        let found = protections.iter().find(|one| one.node == name);
-        found.map(|one| {
-            json!({
-                "by": one.by,
-                "text": one.text,
-                "proof": one.proof,
-                "proven": one.proof.as_deref().map(show::json_fields::proven),
-            })
-        })
-    };
-    let nodes: Vec<Value> = facts
-        .nodes
-        .iter()
-        .map(|node| {
-            json!({
-                "id": &*node.id,
-                "name": node.name.as_str(),
-                "online": node.online,
-                "unclean": node.unclean,
-                "pending": node.pending,
-                "standby": node.standby,
-                "maintenance": node.maintenance,
-                "shutdown": node.shutdown,
-                "attributes": node.attributes.iter().filter(|(name, _)| !name.starts_with('#')).map(|(name, value)| (name.to_owned(), Value::from(value))).collect::<serde_json::Map<_, _>>(),
-                "resources_running": node.running.len(),
-                "protection": protection(node.name.as_str()),
-            })
-        })
-        .collect();
-    let failures: Vec<Value> = facts
-        .failed_ops
-        .iter()
-        .map(|failed| {
-            json!({
-                "resource": facts.rscs[failed.rsc].id.as_str(),
-                "node": facts.nodes[failed.node].name.as_str(),
-                "operation": &*failed.key,
-                "rc": failed.rc,
-                "rc_text": crate::terms::OcfExit(failed.rc).text(),
-                "status": failed.status,
-            })
-        })
-        .collect();
-    let version = cib.version();
-    json!({
-        "cluster": cluster.map(|cluster| cluster.name.clone()),
-        "dc": coordinator(cib, facts, cluster).map(|(name, _)| name),
-        "quorate": quorate(cib, cluster),
-        "term": cluster.map(|cluster| cluster.term.0),
-        "this_node": cluster.and_then(|cluster| cluster.members.iter().find(|member| member.id == cluster.me)).map(|member| member.name.as_str()),
-        "cib": format!("{}.{}.{}", version.admin_epoch, version.epoch, version.num_updates),
-        "time": clock::wall_s(),
-        "nodes": nodes,
-        "resources": facts.top.iter().map(|rsc| resource(facts, *rsc)).collect::<Vec<_>>(),
-        "failures": failures,
-        "troubles": problems::troubles(cib, facts, cluster).into_iter().map(|one| json!({
-            "what": one.what,
-            "why": one.why,
-            "look": one.look,
-        })).collect::<Vec<_>>(),
-        "votes": cluster.map(|cluster| cluster.more["voters"].clone()),
-        "paths": cluster.map(|cluster| &cluster.links),
-        "more": cluster.map(|cluster| cluster.more.clone()),
-    })
-}
-
-fn resource(facts: &Facts, rsc: RscIdx) -> Value {
-    let it = &facts.rscs[rsc];
-    let kind = match it.kind {
-        Kind::Primitive => "primitive",
-        Kind::Group(_) => "group",
-        Kind::Clone(_) => "clone",
-        Kind::Bundle(_) => "bundle",
-    };
-    let nodes: Vec<&str> = it
-        .active
-        .iter()
-        .map(|node| facts.nodes[*node].name.as_str())
-        .collect();
-    let mut value = json!({
-        "id": it.id.as_str(),
-        "kind": kind,
-        "managed": it.flags.managed,
-        "failed": it.flags.failed,
-        "blocked": it.flags.blocked,
-        "maintenance": it.flags.maintenance,
-        "target_role": it.target_role.map(|role| role.to_string()),
-    });
-    let more = if it.children.is_empty() {
-        json!({
-            "agent": match &it.agent.provider {
-                Some(provider) => format!("{}:{provider}:{}", it.agent.class, it.agent.kind),
-                None => format!("{}:{}", it.agent.class, it.agent.kind),
-            },
-            "role": crate::show::shown_role(facts, rsc).to_string(),
-            "active": !nodes.is_empty(),
-            "nodes": nodes,
-            "pending": it.pending.as_ref().map(|pending| pending.task.to_string()),
-            "orphaned": it.flags.removed,
-        })
-    } else {
-        json!({ "members": it.children.iter().map(|child| resource(facts, *child)).collect::<Vec<_>>() })
-    };
-    if let (Some(object), Value::Object(more)) = (value.as_object_mut(), more) {
-        object.extend(more);
-    }
-    if let Some((name, states)) = show::virtual_server::values(facts, rsc) {
-        value[name] = states;
-    }
-    value
 }
 
 /// Redraws the status whenever it changes, until `q` or Ctrl-C.

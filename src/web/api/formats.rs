@@ -1,11 +1,15 @@
 //! Value formats shared by all responses, normalized where `crm` output differs: times are RFC 3339
 //! in UTC, and states are one lower-case word with their details in sibling fields.
 
-use std::fmt;
-
-use serde::de::{Deserialize, Deserializer, Error, Visitor};
-use serde::{Deserialize as FromJson, Serialize};
+use serde::Serialize;
 use serde_json::{Map, Value};
+
+use crate::rpc::TrialNote;
+
+/// Converts each report in a list to its API type.
+pub(super) fn convert_all<A, B: From<A>>(reports: Vec<A>) -> Vec<B> {
+    reports.into_iter().map(B::from).collect()
+}
 
 /// A timestamp, such as `2026-12-24T12:29:03Z`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -22,6 +26,11 @@ impl Time {
         )
     }
 
+    /// Converts from Unix time in seconds.
+    pub(super) fn from_seconds(seconds: i64) -> Self {
+        Self::of_ms(seconds.saturating_mul(1000))
+    }
+
     /// Parses a client's timestamp into Unix time in seconds.
     ///
     /// # Errors
@@ -34,46 +43,14 @@ impl Time {
     }
 }
 
-/// Accepts both `crm` formats: Unix seconds, or `2026-12-24 12:29:03Z`.
-impl<'de> Deserialize<'de> for Time {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        struct Either;
-        impl Visitor<'_> for Either {
-            type Value = Time;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a time")
-            }
-
-            fn visit_i64<E: Error>(self, seconds: i64) -> Result<Time, E> {
-                Ok(Time::of_ms(seconds.saturating_mul(1000)))
-            }
-
-            fn visit_u64<E: Error>(self, seconds: u64) -> Result<Time, E> {
-                self.visit_i64(i64::try_from(seconds).unwrap_or(i64::MAX))
-            }
-
-            fn visit_str<E: Error>(self, text: &str) -> Result<Time, E> {
-                let text = text.replacen(' ', "T", 1);
-                match text.parse::<jiff::Timestamp>() {
-                    Ok(at) => Ok(Time(at.to_string())),
-                    Err(e) => Err(E::custom(e)),
-                }
-            }
-        }
-        from.deserialize_any(Either)
-    }
-}
-
 /// Additional daemon status; more fields may be added. Peer and fencing states are lower-case
 /// strings.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(value_type = Object))]
 pub(super) struct More(Value);
 
-impl<'de> Deserialize<'de> for More {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let mut value = Value::deserialize(from)?;
+impl From<Value> for More {
+    fn from(mut value: Value) -> Self {
         each(&mut value["peers"], |peer| word(peer, "state"));
         each(&mut value["fencing"]["history"], |record| {
             word(record, "state");
@@ -81,7 +58,7 @@ impl<'de> Deserialize<'de> for More {
             time(record, "completed_ms", "completed");
             record.remove("completed_at");
         });
-        Ok(Self(value))
+        Self(value)
     }
 }
 
@@ -90,22 +67,6 @@ fn each(list: &mut Value, mut work: impl FnMut(&mut Map<String, Value>)) {
         if let Value::Object(one) = one {
             work(one);
         }
-    }
-}
-
-/// Replaces the legacy `time` field of `crm` output with the exact time from `at`.
-pub(super) fn exact(value: &mut Value) {
-    match value {
-        Value::Array(all) => all.iter_mut().for_each(exact),
-        Value::Object(object) => {
-            if object.contains_key("time")
-                && let Some(at) = object.remove("at")
-            {
-                object.insert("time".to_owned(), at);
-            }
-            object.values_mut().for_each(exact);
-        }
-        _ => {}
     }
 }
 
@@ -141,51 +102,29 @@ fn time(object: &mut Map<String, Value>, from: &str, to: &str) {
     }
 }
 
-/// How the loss of a node was proven.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-pub(super) struct Proof {
-    level: Level,
-    /// The node that performed the fencing.
-    by: Option<String>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-#[serde(rename_all = "lowercase")]
-enum Level {
-    /// The node was powered off.
-    Fenced,
-    /// The node was reset by its watchdog.
-    Watchdog,
-    /// The node's run lease expired, and the time for it to stop its resources has passed.
-    Lease,
-}
-
-impl<'de> Deserialize<'de> for Proof {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let word = String::deserialize(from)?;
-        let (level, by) = match word.as_str() {
-            "watchdog" => (Level::Watchdog, None),
-            "lease" => (Level::Lease, None),
-            _ => (Level::Fenced, Some(word)),
-        };
-        Ok(Self { level, by })
-    }
-}
-
 /// A change that is rolled back at its deadline unless it is confirmed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, FromJson)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Trial {
     number: u64,
-    #[serde(alias = "since_s")]
     since: Time,
-    #[serde(alias = "until_s")]
     until: Time,
     user: String,
     node: String,
     comment: String,
+}
+
+impl From<TrialNote> for Trial {
+    fn from(trial: TrialNote) -> Self {
+        Self {
+            number: trial.number,
+            since: Time::from_seconds(trial.since_s),
+            until: Time::from_seconds(trial.until_s),
+            user: trial.user,
+            node: trial.node,
+            comment: trial.comment,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -195,11 +134,7 @@ mod tests {
 
     #[test]
     fn normalizes_times_and_states() {
-        let time = |value: Value| serde_json::from_value::<Time>(value).map(|it| it.0);
-        assert_eq!(time(json!(0)).expect("a time"), "1970-01-01T00:00:00Z");
-        let text = time(json!("2026-12-24 12:29:03Z")).expect("a time");
-        assert_eq!(text, "2026-12-24T12:29:03Z");
-        assert!(time(json!("soon")).is_err());
+        assert_eq!(Time::from_seconds(0).0, "1970-01-01T00:00:00Z");
         assert_eq!(Time::seconds("1970-01-01T00:01:00Z"), Ok(60));
 
         let more = json!({
@@ -207,22 +142,12 @@ mod tests {
             "peers": [{"id": 2, "state": {"Alive": {"incarnation": 5}}}, {"id": 3, "state": "Expired"}],
             "fencing": {"history": [{"state": "Done", "action": "Reboot", "completed_ms": 1500}]},
         });
-        let more: More = serde_json::from_value(more).expect("an object");
+        let more = More::from(more);
         let expected = json!({
             "pid": 7,
             "peers": [{"id": 2, "state": "alive", "incarnation": 5}, {"id": 3, "state": "expired"}],
             "fencing": {"history": [{"state": "done", "action": "reboot", "completed": "1970-01-01T00:00:01.5Z"}]},
         });
         assert_eq!(more.0, expected);
-    }
-
-    #[test]
-    fn proof_has_a_level_and_an_optional_node() {
-        let said = |word: &str| {
-            let proof: Proof = serde_json::from_value(json!(word)).expect("a word");
-            serde_json::to_value(proof).expect("it serialises")
-        };
-        assert_eq!(said("host1"), json!({"level": "fenced", "by": "host1"}));
-        assert_eq!(said("lease"), json!({"level": "lease", "by": null}));
     }
 }

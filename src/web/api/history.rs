@@ -1,19 +1,23 @@
 //! API endpoints for history: events, transitions and configuration changes.
 
 use axum::http::StatusCode;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde::Serialize;
 
-use super::formats::{Time, exact};
+use super::formats::{Time, convert_all};
 use super::problem::Problem;
-use super::request::{Answer, Ask, shaped};
+use super::request::{Answer, Ask};
 use crate::rpc::AdminRequest;
 use systole_admin::failure::Failure;
 use systole_admin::ops::config_history::{configuration, entries, entry};
 use systole_admin::ops::transition_archive;
+use systole_admin::reports::changes::ChangeReport;
+use systole_admin::reports::events::{self, EventReport};
+use systole_admin::reports::explain::explain_transition;
+use systole_admin::reports::transitions::{self, TransitionReport};
 use systole_admin::scheduler_inputs::{Name, Saved};
 use systole_admin::show::changes::lines_changed;
-use systole_cli::cmd::{cib, events, explain, history, history_inspect};
+use systole_admin::show::json_fields::TimeFormat;
+use systole_cluster::raft::{How, Touched};
 
 /// Default number of entries returned.
 const LAST: u64 = 100;
@@ -21,13 +25,24 @@ const LAST: u64 = 100;
 const MOST: u64 = 500;
 
 /// An event in the cluster's history.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Event {
     time: Time,
-    kind: String,
+    kind: &'static str,
     text: String,
     about: Vec<String>,
+}
+
+impl From<EventReport> for Event {
+    fn from(report: EventReport) -> Self {
+        Self {
+            time: Time::from_seconds(report.time_s),
+            kind: report.kind,
+            text: report.text,
+            about: report.about,
+        }
+    }
 }
 
 /// `crm history log --json`, oldest first.
@@ -38,7 +53,7 @@ pub(super) struct History {
 }
 
 /// A transition computed by a coordinator, and its actions.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Transition {
     input: String,
@@ -49,6 +64,20 @@ pub(super) struct Transition {
     summary: Vec<String>,
     /// The node that computed the transition.
     coordinator: Option<String>,
+}
+
+impl From<TransitionReport> for Transition {
+    fn from(report: TransitionReport) -> Self {
+        Self {
+            input: report.name.to_string(),
+            transition: report.transition,
+            time: Time::from_seconds(report.time_s),
+            version: report.version,
+            actions: report.actions as u64,
+            summary: report.summary,
+            coordinator: report.coordinator,
+        }
+    }
 }
 
 /// A node whose transitions are missing from the list.
@@ -71,7 +100,7 @@ pub(super) struct Transitions {
 }
 
 /// A configuration change.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Changed {
     number: u64,
@@ -88,12 +117,41 @@ pub(super) struct Changed {
     configuration: Option<String>,
 }
 
+impl From<ChangeReport> for Changed {
+    fn from(report: ChangeReport) -> Self {
+        Self {
+            number: report.number,
+            index: report.index,
+            time: Time::from_seconds(report.time_s),
+            version: report.version,
+            client: report.client,
+            user: report.user,
+            uid: report.uid,
+            node: report.node,
+            comment: report.comment,
+            objects: convert_all(report.objects),
+            patch: report.patch,
+            configuration: report.configuration,
+        }
+    }
+}
+
 /// An affected object, and how it changed.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Concerned {
     id: String,
-    how: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    how: How,
+}
+
+impl From<Touched> for Concerned {
+    fn from(object: Touched) -> Self {
+        Self {
+            id: object.id,
+            how: object.how,
+        }
+    }
 }
 
 /// `crm cib log --json`, oldest first.
@@ -127,29 +185,27 @@ pub(super) fn happened(ask: &mut Ask) -> Result<Answer, Problem> {
         .filter(|it| !it.is_empty())
         .map(str::to_owned)
         .collect();
-    let found = events::recorded(&mut ask.seen, &ask.data, &about, since_s, last)?;
-    let events = shaped(Value::from(found))?;
+    let found = events::list(&mut ask.seen, &ask.data, &about, since_s, last)?;
+    let events = convert_all(found);
     Answer::of(History { events })
 }
 
 pub(super) fn transitions(ask: &mut Ask) -> Result<Answer, Problem> {
     let last = last(ask)?;
-    let (lines, missing) = history::of_all(&mut ask.seen, &ask.data, last)?;
-    let values: Vec<Value> = lines.iter().map(history::as_json).collect();
+    let (found, missing) = transitions::list(&mut ask.seen, &ask.data, last)?;
     let missing = missing.into_iter().map(|it| Missing {
         node: it.node,
         why: it.why,
     });
     Answer::of(Transitions {
-        transitions: shaped(values.into())?,
+        transitions: convert_all(found),
         missing: missing.collect(),
     })
 }
 
 pub(super) fn one(ask: &mut Ask) -> Result<Answer, Problem> {
     let (kept, node) = (kept(ask)?, ask.word("node"));
-    let line = history::as_json(&history::of_one(node, &kept));
-    Answer::of(shaped::<Transition>(line)?)
+    Answer::of(Transition::from(TransitionReport::from_node(node, &kept)))
 }
 
 /// Fetches the requested scheduler input from the node that stores it.
@@ -163,15 +219,13 @@ fn kept(ask: &mut Ask) -> Result<Saved, Problem> {
 }
 
 pub(super) fn transition(ask: &mut Ask) -> Result<Answer, Problem> {
-    let mut found = explain::of_transition(kept(ask)?);
-    exact(&mut found);
-    Ok(Answer::Json(found))
+    Answer::of(explain_transition(kept(ask)?, TimeFormat::Rfc3339))
 }
 
 pub(super) fn graph(ask: &mut Ask) -> Result<Answer, Problem> {
     Ok(Answer::Text(
         "image/svg+xml",
-        history_inspect::svg(kept(ask)?),
+        transitions::render_svg(&kept(ask)?),
     ))
 }
 
@@ -181,8 +235,8 @@ pub(super) fn changes(ask: &mut Ask) -> Result<Answer, Problem> {
     let mut found = entries(&mut ask.seen, AdminRequest::Log { last: wanted })?;
     found.retain(|one| before.is_none_or(|before| one.number < before));
     let newest = found.len().saturating_sub(last);
-    let values: Vec<Value> = found[newest..].iter().map(cib::as_json).collect();
-    let changes = shaped(values.into())?;
+    let reports = found[newest..].iter().map(ChangeReport::from);
+    let changes = reports.map(Changed::from).collect();
     Answer::of(Changes { changes })
 }
 
@@ -197,7 +251,7 @@ pub(super) fn change(ask: &mut Ask) -> Result<Answer, Problem> {
     };
     let Some((from, to)) = word.split_once("..") else {
         let found = entry(&mut ask.seen, number(&word)?)?;
-        return Answer::of(shaped::<Changed>(cib::as_json(&found))?);
+        return Answer::of(Changed::from(ChangeReport::from(&found)));
     };
     let (from, to) = (number(from)?, number(to)?);
     let old = configuration(&entry(&mut ask.seen, from)?)?;

@@ -1,11 +1,14 @@
 //! API types for the virtual server and VRRP state that nodes report.
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use super::formats::Time;
+use super::formats::{Time, convert_all};
+use systole_admin::reports::load_balancer::{
+    DroppedAdvertisements, RealServerStatus, SpeakerStatus, VirtualServerStatus,
+};
 
 /// A virtual server's state on one node.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct VirtualServer {
     node: String,
@@ -21,8 +24,26 @@ pub(super) struct VirtualServer {
     rival: Option<String>,
 }
 
+impl From<VirtualServerStatus> for VirtualServer {
+    fn from(status: VirtualServerStatus) -> Self {
+        Self {
+            node: status.node,
+            plane: status.plane,
+            quorum: status.quorum,
+            needed_weight: status.needed_weight,
+            weight: status.weight,
+            configured_weight: status.configured_weight,
+            servers: convert_all(status.servers),
+            sorry_server: status.sorry_server,
+            lacks: status.lacks,
+            switched_off: status.switched_off,
+            rival: status.rival,
+        }
+    }
+}
+
 /// A real server behind a virtual server.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct RealServer {
     server: String,
@@ -36,8 +57,24 @@ struct RealServer {
     down_since: Option<Time>,
 }
 
+impl From<RealServerStatus> for RealServer {
+    fn from(status: RealServerStatus) -> Self {
+        Self {
+            server: status.server,
+            up: status.up,
+            weight: status.weight,
+            configured_weight: status.configured_weight,
+            drained: status.drained,
+            connections: status.connections,
+            check: status.check,
+            reason: status.reason,
+            down_since: status.down_since_s.map(Time::from_seconds),
+        }
+    }
+}
+
 /// State of a VRRP speaker.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Speaker {
     node: String,
@@ -48,13 +85,21 @@ pub(super) struct Speaker {
     master: Option<String>,
     master_priority: Option<u8>,
     mac: Option<String>,
-    dropped: Option<Dropped>,
+    dropped: Option<DroppedAdvertisements>,
 }
 
-/// VRRP advertisements that the speaker discarded.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-struct Dropped {
-    from: String,
-    reason: String,
+impl From<SpeakerStatus> for Speaker {
+    fn from(status: SpeakerStatus) -> Self {
+        Self {
+            node: status.node,
+            state: status.state,
+            since: Time::from_seconds(status.since_s),
+            text: status.text,
+            priority: status.priority,
+            master: status.master,
+            master_priority: status.master_priority,
+            mac: status.mac,
+            dropped: status.dropped,
+        }
+    }
 }

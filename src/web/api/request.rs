@@ -172,13 +172,7 @@ impl Answer {
     }
 }
 
-/// Converts `crm` JSON output to an API type.
-pub(super) fn shaped<T: DeserializeOwned>(value: Value) -> Result<T, Problem> {
-    serde_json::from_value(value).map_err(unfit)
-}
-
-/// Reports a mismatch between `crm` output and an API type. This is a bug: both are in one binary,
-/// and a test compares them.
+/// Reports a response that cannot be serialized, which is a bug.
 fn unfit(e: serde_json::Error) -> Problem {
     tracing::error!("failed to convert an API response: {e}");
     let status = StatusCode::INTERNAL_SERVER_ERROR;

@@ -1,20 +1,30 @@
 //! API endpoints for the status of the cluster, its nodes and its resources.
 
-use axum::http::StatusCode;
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
-use super::formats::{More, Proof, Time, Trial, exact};
+use axum::http::StatusCode;
+use serde::Serialize;
+
+use super::formats::{More, Time, Trial, convert_all};
 use super::load_balancer::{Speaker, VirtualServer};
 use super::problem::Problem;
-use super::request::{Answer, Ask, Looking, shaped};
+use super::request::{Answer, Ask, Looking};
+use crate::rpc::{CertificateNote, ClusterStatus, PathState, PathStatus};
 use systole_admin::access::Access as _;
+use systole_admin::analysis::explain::types::ResourceExplanation;
 use systole_admin::ops::cluster::cluster_status;
 use systole_admin::ops::{node::no_node, resource::no_resource};
-use systole_cli::cmd::{explain, status};
+use systole_admin::reports::explain;
+use systole_admin::reports::status::{
+    self, ClusterProblem, FailedOperation, LossProof, MoveConstraint, NodeProtection, NodeStatus,
+    ResourceDetails, ResourceStatus, StatusReport,
+};
+use systole_admin::show::json_fields::{self, TimeFormat};
+use systole_cluster::raft;
 
 /// `crm status --json`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Status {
     cluster: Option<String>,
@@ -26,8 +36,8 @@ pub(super) struct Status {
     time: Time,
     nodes: Vec<Node>,
     resources: Vec<Resource>,
-    failures: Vec<Failed>,
-    troubles: Vec<Trouble>,
+    failures: Vec<FailedOperation>,
+    troubles: Vec<ClusterProblem>,
     votes: Option<Vec<u64>>,
     paths: Option<Vec<Path>>,
     more: Option<More>,
@@ -35,8 +45,35 @@ pub(super) struct Status {
     pub(super) trial: Option<Trial>,
 }
 
+impl From<StatusReport> for Status {
+    fn from(report: StatusReport) -> Self {
+        Self {
+            cluster: report.cluster,
+            dc: report.dc,
+            quorate: report.quorate,
+            term: report.term,
+            this_node: report.this_node,
+            cib: report.cib,
+            time: Time::from_seconds(report.time_s),
+            nodes: convert_all(report.nodes),
+            resources: convert_all(report.resources),
+            failures: report.failures,
+            troubles: report.problems,
+            votes: report.voters,
+            paths: report.paths.map(convert_all),
+            more: report.more.map(|mut more| {
+                // Released responses include the RFC 3339 fields that the CLI adds.
+                json_fields::beside(&mut more);
+                More::from(more)
+            }),
+            moves: convert_all(report.moves),
+            trial: report.trial.map(Trial::from),
+        }
+    }
+}
+
 /// A node.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Node {
     id: String,
@@ -48,26 +85,54 @@ pub(super) struct Node {
     maintenance: bool,
     shutdown: bool,
     #[cfg_attr(test, schema(value_type = Object))]
-    attributes: Map<String, Value>,
+    attributes: BTreeMap<String, String>,
     resources_running: u64,
     protection: Option<Protection>,
 }
 
+impl From<NodeStatus> for Node {
+    fn from(node: NodeStatus) -> Self {
+        Self {
+            id: node.id,
+            name: node.name,
+            online: node.online,
+            unclean: node.unclean,
+            pending: node.pending,
+            standby: node.standby,
+            maintenance: node.maintenance,
+            shutdown: node.shutdown,
+            attributes: node.attributes,
+            resources_running: node.resources_running,
+            protection: node.protection.map(Protection::from),
+        }
+    }
+}
+
 /// The mechanism that ensures a lost node runs no resources.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Protection {
-    by: String,
+    by: &'static str,
     text: String,
-    proof: Option<Proof>,
+    proof: Option<LossProof>,
+}
+
+impl From<NodeProtection> for Protection {
+    fn from(protection: NodeProtection) -> Self {
+        Self {
+            by: protection.by,
+            text: protection.text,
+            proof: protection.proven,
+        }
+    }
 }
 
 /// A resource: either a collective with members, or a primitive with an agent.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Resource {
     id: String,
-    kind: String,
+    kind: &'static str,
     managed: bool,
     failed: bool,
     blocked: bool,
@@ -77,7 +142,22 @@ pub(super) struct Resource {
     is: Is,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+impl From<ResourceStatus> for Resource {
+    fn from(resource: ResourceStatus) -> Self {
+        Self {
+            id: resource.id,
+            kind: resource.kind,
+            managed: resource.managed,
+            failed: resource.failed,
+            blocked: resource.blocked,
+            maintenance: resource.maintenance,
+            target_role: resource.target_role,
+            is: resource.details.into(),
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(untagged)]
 enum Is {
@@ -93,52 +173,75 @@ enum Is {
         pending: Option<String>,
         orphaned: bool,
         /// Present only for a virtual server.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         virtual_server: Option<Vec<VirtualServer>>,
         /// Present only for a VRRP speaker.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         vrrp: Option<Vec<Speaker>>,
     },
 }
 
-/// A failed resource operation.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-struct Failed {
-    resource: String,
-    node: String,
-    operation: String,
-    rc: i32,
-    rc_text: String,
-    #[cfg_attr(test, schema(value_type = Object))]
-    status: Value,
-}
-
-/// A problem that needs an operator's attention.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-struct Trouble {
-    what: String,
-    why: String,
-    look: String,
+impl From<ResourceDetails> for Is {
+    fn from(details: ResourceDetails) -> Self {
+        match details {
+            ResourceDetails::Collective { members } => Self::Whole {
+                members: convert_all(members),
+            },
+            ResourceDetails::Primitive {
+                agent,
+                role,
+                active,
+                nodes,
+                pending,
+                orphaned,
+                virtual_server,
+                vrrp,
+            } => Self::Part {
+                agent,
+                role,
+                active,
+                nodes,
+                pending,
+                orphaned,
+                virtual_server: virtual_server.map(convert_all),
+                vrrp: vrrp.map(convert_all),
+            },
+        }
+    }
 }
 
 /// A network path from this node to a peer.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Path {
     node: u64,
     local: Option<String>,
     remote: String,
-    state: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    state: PathState,
     used: bool,
     for_ms: u64,
     round_trip_us: Option<u64>,
     error: Option<String>,
 }
 
+impl From<PathStatus> for Path {
+    fn from(path: PathStatus) -> Self {
+        Self {
+            node: path.node.0.into(),
+            local: path.local.map(|address| address.to_string()),
+            remote: path.remote.to_string(),
+            state: path.state,
+            used: path.used,
+            for_ms: path.for_ms,
+            round_trip_us: path.round_trip_us,
+            error: path.error,
+        }
+    }
+}
+
 /// A move or ban constraint.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Move {
     pub(super) id: String,
@@ -152,8 +255,24 @@ pub(super) struct Move {
     since: Option<Time>,
 }
 
+impl From<MoveConstraint> for Move {
+    fn from(constraint: MoveConstraint) -> Self {
+        Self {
+            id: constraint.id,
+            resource: constraint.resource,
+            node: constraint.node,
+            ban: constraint.ban,
+            role: constraint.role,
+            until: constraint.until_s.map(Time::from_seconds),
+            remaining_s: constraint.remaining_s,
+            by: constraint.by,
+            since: constraint.since_s.map(Time::from_seconds),
+        }
+    }
+}
+
 /// `crm cluster status --json`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Cluster {
     name: String,
@@ -166,7 +285,7 @@ pub(super) struct Cluster {
     index: u64,
     members: Vec<Member>,
     #[cfg_attr(test, schema(value_type = Vec<Vec<Value>>))]
-    paths: Vec<(u64, Option<String>)>,
+    paths: Vec<(u64, Option<SocketAddr>)>,
     links: Vec<Path>,
     certificates: Vec<Certificate>,
     authorities: u64,
@@ -174,26 +293,75 @@ pub(super) struct Cluster {
     more: More,
 }
 
+impl From<ClusterStatus> for Cluster {
+    fn from(status: ClusterStatus) -> Self {
+        Self {
+            name: status.name,
+            uuid: status.uuid.map(|uuid| uuid.to_string()),
+            me: status.me.0.into(),
+            remote: status.remote.map(|name| name.to_string()),
+            term: status.term.0,
+            leader: status.leader.map(|id| id.0.into()),
+            quorate: status.quorate,
+            index: status.index,
+            members: convert_all(status.members),
+            paths: status
+                .paths
+                .into_iter()
+                .map(|(id, address)| (id.0.into(), address))
+                .collect(),
+            links: convert_all(status.links),
+            certificates: convert_all(status.certificates),
+            authorities: status.authorities as u64,
+            trial: status.trial.map(Trial::from),
+            more: status.more.into(),
+        }
+    }
+}
+
 /// A member of the cluster.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Member {
     id: u64,
     name: String,
     addresses: Vec<String>,
-    role: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    role: raft::MemberRole,
     key: String,
 }
 
+impl From<raft::Member> for Member {
+    fn from(member: raft::Member) -> Self {
+        Self {
+            id: member.id.0.into(),
+            name: member.name.to_string(),
+            addresses: member.addresses.iter().map(ToString::to_string).collect(),
+            role: member.role,
+            key: member.key,
+        }
+    }
+}
+
 /// A member's certificate.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Certificate {
     node: u64,
     generation: u64,
-    #[serde(alias = "until_s")]
     until: Time,
     outdated: bool,
+}
+
+impl From<CertificateNote> for Certificate {
+    fn from(certificate: CertificateNote) -> Self {
+        Self {
+            node: certificate.node.0.into(),
+            generation: certificate.generation,
+            until: Time::from_seconds(certificate.until_s),
+            outdated: certificate.outdated,
+        }
+    }
 }
 
 /// All nodes.
@@ -216,7 +384,7 @@ pub(super) struct Resources {
 pub(super) struct Explanations {
     /// One explanation per instance.
     #[cfg_attr(test, schema(value_type = Vec<Object>))]
-    explanations: Value,
+    explanations: Vec<ResourceExplanation>,
 }
 
 pub(super) fn whole(ask: &mut Ask) -> Result<Status, Problem> {
@@ -225,7 +393,7 @@ pub(super) fn whole(ask: &mut Ask) -> Result<Status, Problem> {
 
 /// Returns the status of this snapshot.
 pub(super) fn of(seen: &mut Looking) -> Result<Status, Problem> {
-    shaped(status::value(seen)?)
+    Ok(status::build(seen)?.into())
 }
 
 pub(super) fn get(ask: &mut Ask) -> Result<Answer, Problem> {
@@ -233,9 +401,7 @@ pub(super) fn get(ask: &mut Ask) -> Result<Answer, Problem> {
 }
 
 pub(super) fn cluster(ask: &mut Ask) -> Result<Answer, Problem> {
-    let status = cluster_status(&mut ask.seen)?;
-    let status = serde_json::to_value(&status).unwrap_or_default();
-    Answer::of(shaped::<Cluster>(status)?)
+    Answer::of(Cluster::from(cluster_status(&mut ask.seen)?))
 }
 
 pub(super) fn nodes(ask: &mut Ask) -> Result<Answer, Problem> {
@@ -253,9 +419,7 @@ pub(super) fn node(ask: &mut Ask) -> Result<Answer, Problem> {
 
 pub(super) fn explain_node(ask: &mut Ask) -> Result<Answer, Problem> {
     let name = ask.word("name").to_owned();
-    let mut explanation = explain::of_node(&mut ask.seen, &name)?;
-    exact(&mut explanation);
-    Ok(Answer::Json(explanation))
+    Answer::of(explain::explain_node(&mut ask.seen, &name)?)
 }
 
 pub(super) fn resources(ask: &mut Ask) -> Result<Answer, Problem> {
@@ -292,8 +456,8 @@ fn named(all: Vec<Resource>, id: &str) -> Option<Resource> {
 pub(super) fn explain_resource(ask: &mut Ask) -> Result<Answer, Problem> {
     let id = ask.word("id").to_owned();
     let only = ask.given("node").map(str::to_owned);
-    let mut explanations = explain::of_resource(&mut ask.seen, &id, only.as_deref())?;
-    exact(&mut explanations);
+    let explanations =
+        explain::explain_resource(&mut ask.seen, &id, only.as_deref(), TimeFormat::Rfc3339)?;
     Answer::of(Explanations { explanations })
 }
 

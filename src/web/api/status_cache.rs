@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 use tokio::sync::Mutex;
 
+use super::formats::Time;
 use super::request::Looking;
 use super::status;
 use crate::cib::Cib;
@@ -17,7 +18,7 @@ use crate::rpc::{AdminRequest, Caller, authorise};
 use crate::subscribers::Pages;
 use systole_admin::access;
 use systole_admin::ops::config_history::entries;
-use systole_cli::cmd::cib::as_json;
+use systole_cluster::raft::HistoryEntry;
 
 /// Debounce delay, since changes come in bursts.
 const GATHERS: Duration = Duration::from_millis(30);
@@ -107,7 +108,7 @@ impl Board {
             whole.insert("view".to_owned(), view);
             let changes = entries(&mut looking, AdminRequest::Log { last: CHANGES });
             let changes = changes.unwrap_or_default().into_iter();
-            let changes = changes.map(|entry| (entry.index, change(&as_json(&entry))));
+            let changes = changes.map(|entry| (entry.index, change(&entry)));
             Some((whole, changes.collect()))
         });
         let told = told.await.map_err(|e| e.to_string())?;
@@ -126,14 +127,14 @@ impl Board {
 }
 
 /// Returns a change's author and comment. Its content is available from `GET /changes/NUMBER`.
-fn change(entry: &Value) -> Value {
+fn change(entry: &HistoryEntry) -> Value {
     json!({
-        "number": entry["number"],
-        "time": entry["at"],
-        "user": entry["user"],
-        "node": entry["node"],
-        "client": entry["client"],
-        "comment": entry["comment"],
+        "number": entry.number,
+        "time": Time::from_seconds(entry.time_s),
+        "user": entry.user,
+        "node": entry.node,
+        "client": entry.client,
+        "comment": entry.comment,
     })
 }
 

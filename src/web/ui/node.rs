@@ -1,7 +1,6 @@
 //! Node pages: each node's state, its resources, and how it is fenced when lost.
 
 use maud::html;
-use serde_json::Value;
 
 use super::actions::{Verb, Whom, buttons};
 use super::components::{answer, cmd, cols, crm, log, rsc, tile};
@@ -10,7 +9,7 @@ use super::overview::nodes;
 use super::snapshot::Now;
 use systole_admin::analysis::dashboard::Mood;
 use systole_admin::analysis::events::{Event, recorded};
-use systole_admin::analysis::explain::{Asked, node::explain};
+use systole_admin::analysis::explain::{Asked, node::explain, types::ResourceOnNode};
 use systole_admin::failure::Failure;
 use systole_admin::show;
 
@@ -41,9 +40,7 @@ pub(super) fn one(now: &mut Now, name: &str) -> Result<Content, Failure> {
     let asked = Asked::present(&mut now.access)?;
     let (_, explained) = explain(&asked, asked.node(name)?, false);
     let events = recorded(&mut now.access)?;
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let list = |key: &str| explained[key].as_array().cloned().unwrap_or_default();
-    let answers: Vec<String> = list("answer").iter().map(text).collect();
+    let answers = &explained.answer;
     let machine = now.board.nodes.iter().find(|it| it.name == name);
     let mood = machine.map_or(Mood::Unsure, |it| it.mood);
     let sentence = answers.first().cloned().unwrap_or_default();
@@ -65,15 +62,13 @@ pub(super) fn one(now: &mut Now, name: &str) -> Result<Content, Failure> {
         @for line in answers.iter().skip(1) { p { (crm(line)) } }
         (buttons(now, &Whom::Node(name.to_owned()), &verbs))
     };
-    let resources = list("resources");
-    let (here, away): (Vec<&Value>, Vec<&Value>) =
-        resources.iter().partition(|it| it["runs_here"] == true);
-    let table = |rows: &[&Value]| {
+    let (here, away): (Vec<_>, Vec<_>) = explained.resources.iter().partition(|it| it.runs_here);
+    let table = |rows: &[&ResourceOnNode]| {
         html! {
             table {
                 tbody {
                     @for row in rows.iter().take(RESOURCES) {
-                        tr { th scope="row" { (rsc(&text(&row["resource"]))) } td { (crm(&text(&row["because"]))) } }
+                        tr { th scope="row" { (rsc(&row.resource)) } td { (crm(&row.because)) } }
                     }
                 }
             }

@@ -11,6 +11,8 @@ mod sbd;
 mod stop_budgets;
 mod watchdog;
 
+use serde::Serialize;
+
 use crate::{
     cib::Cib,
     policy::facts::{Facts, Rsc},
@@ -18,7 +20,8 @@ use crate::{
 };
 
 /// Severity of a finding.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Severity {
     /// Can cause a service outage.
     Danger,
@@ -29,9 +32,11 @@ pub enum Severity {
 }
 
 /// A problem found by a check.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Finding {
-    /// Severity of the problem.
+    /// Severity of the problem: `danger`, `warning` or `note`.
+    #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub severity: Severity,
     /// Machine-readable identifier of the check.
     pub kind: &'static str,

@@ -1,13 +1,11 @@
 //! Output of a resource's failed agent runs, fetched from the nodes that ran them.
 
-use serde_json::{Value, json};
-
-use super::Asked;
+use super::{Asked, types::AgentFailure};
 use crate::{
     access::{Access, question},
     executor::Words,
     policy::RscIdx,
-    show::json_fields::moment,
+    show::json_fields::{TimeFields, TimeFormat},
     terms::DateTime,
 };
 
@@ -70,19 +68,15 @@ pub fn as_text(words: &[Words]) -> String {
     out
 }
 
-/// Formats the output as JSON.
-pub fn as_json(words: &[Words]) -> Value {
-    let one = |it: &Words| {
-        json!({
-            "operation": it.op,
-            "node": it.node,
-            "time": DateTime::from_epoch(it.at_s).to_string(),
-            "at": moment(it.at_s.saturating_mul(1000)),
-            "result": it.how,
-            "printed": it.lines,
-        })
-    };
-    words.iter().map(one).collect()
+/// Returns the output of one run in structured form.
+pub(super) fn agent_failure(output: &Words, format: TimeFormat) -> AgentFailure {
+    AgentFailure {
+        operation: output.op.clone(),
+        node: output.node.clone(),
+        time: TimeFields::new(output.at_s, format),
+        result: output.how.clone(),
+        printed: output.lines.clone(),
+    }
 }
 
 #[cfg(test)]
@@ -104,6 +98,9 @@ mod tests {
             (2 more lines are in the log of h2)\n  | line 3\n";
         assert!(text.starts_with(begin), "{text}");
         assert!(text.ends_with("  | line 12\n"), "{text}");
-        assert_eq!(as_json(&[words])[0]["printed"][11], "line 12");
+        assert_eq!(
+            agent_failure(&words, TimeFormat::Cli).printed[11],
+            "line 12"
+        );
     }
 }

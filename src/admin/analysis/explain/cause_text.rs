@@ -1,7 +1,6 @@
 //! Renders causes as text, each with the id of its source.
 
-use serde_json::{Value, json};
-
+use super::types::CauseDescription;
 use crate::{
     graph::{self, ActionId},
     ops::glue_plugins,
@@ -262,10 +261,14 @@ fn exit_reason<'a>(
     entry.get("exit-reason").filter(|text| !text.is_empty())
 }
 
-/// Formats a cause as JSON: its kind, source id and description.
-pub(super) fn cause_json(outcome: &Outcome, found: &Cause) -> Value {
+/// Returns a cause's kind, source id and description.
+pub(super) fn describe(outcome: &Outcome, found: &Cause) -> CauseDescription {
     let (kind, from) = kind(outcome, found);
-    json!({ "kind": kind, "from": from, "cause": cause(outcome, found) })
+    CauseDescription {
+        kind,
+        from,
+        cause: cause(outcome, found),
+    }
 }
 
 /// Describes a failure in terms the operator can act on, rather than as a "hard error".

@@ -2,7 +2,7 @@
 //! the commands that would change them.
 //!
 //! Inputs: a CIB and the time at which to evaluate it.
-//! Outputs: sentences followed by tables, or the same as JSON.
+//! Outputs: sentences followed by tables, or the same in structured form.
 //! Side effects: none, except fetching agent output from nodes. This module makes no decisions: it
 //! runs the same policy engine as the coordinator and renders the recorded causes. Suggestions are
 //! verified on a copy of the CIB.
@@ -23,6 +23,7 @@ mod suggestions;
 mod summary;
 mod time;
 pub mod transition;
+pub mod types;
 
 use super::fencing_attempts::Shots;
 use crate::{

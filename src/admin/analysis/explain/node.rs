@@ -1,11 +1,10 @@
 //! Explains a node's state and which resources it can run.
 
-use serde_json::{Value, json};
-
 use super::{
     Asked, Shots, candidates, cause_text,
     planned_outcome::{self, Does},
     resource, root_cause, transition,
+    types::{NodeExplanation, ResourceOnNode},
 };
 use crate::{
     graph::Task,
@@ -32,9 +31,9 @@ struct Line {
 const GROUPS: usize = 12;
 const IDS: usize = 6;
 
-/// Explains a node as text and JSON. With `scores` the text has one line per resource; otherwise
-/// resources with the same status share a line.
-pub fn explain(asked: &Asked, node: NodeIdx, scores: bool) -> (String, Value) {
+/// Explains a node as text and in structured form. With `scores` the text has one line per
+/// resource; otherwise resources with the same status share a line.
+pub fn explain(asked: &Asked, node: NodeIdx, scores: bool) -> (String, NodeExplanation) {
     let outcome = &asked.outcome;
     let (mut said, state) = state(asked, node);
     let lines: Vec<Line> = outcome
@@ -50,20 +49,24 @@ pub fn explain(asked: &Asked, node: NodeIdx, scores: bool) -> (String, Value) {
         true => text(&said, &lines),
         false => short(&said, &lines),
     };
-    let json = json!({
-        "node": cause_text::name(outcome, node),
-        "state": state,
-        "answer": said,
-        "resources": lines.iter().map(|line| json!({
-            "resource": line.rsc,
-            "runs_here": line.runs,
-            "planned_here": line.planned,
-            "score": line.score,
-            "because": line.why,
-        })).collect::<Vec<_>>(),
-        "actions": node_actions(outcome, node).iter().map(|it| resource::action_json(outcome, it)).collect::<Vec<_>>(),
+    let resources = lines.into_iter().map(|line| ResourceOnNode {
+        resource: line.rsc,
+        runs_here: line.runs,
+        planned_here: line.planned,
+        score: line.score,
+        because: line.why,
     });
-    (text, json)
+    let actions = node_actions(outcome, node).into_iter();
+    let explanation = NodeExplanation {
+        node: cause_text::name(outcome, node).to_owned(),
+        state,
+        answer: said,
+        resources: resources.collect(),
+        actions: actions
+            .map(|action| resource::explain_action(outcome, action))
+            .collect(),
+    };
+    (text, explanation)
 }
 
 /// Returns the node's state as sentences and as a keyword.

@@ -1,8 +1,6 @@
 //! Per-node scores and obstacles for one primitive.
 
-use serde_json::Value;
-
-use super::{candidates, cause_text};
+use super::{candidates, cause_text, types::CauseDescription};
 use crate::{
     graph::Task,
     ops::glue_plugins,
@@ -18,7 +16,7 @@ pub(super) struct OfNode {
     pub(super) name: String,
     pub(super) score: Option<Score>,
     pub(super) hindrance: Option<Hindrance>,
-    pub(super) contributions: Vec<(Score, String, Value)>,
+    pub(super) contributions: Vec<(Score, String, CauseDescription)>,
     /// Why the resource cannot run here, and the command that fixes it.
     pub(super) obstacle: Option<(String, Option<String>)>,
     /// Whether the only obstacle is another instance of the same clone on the node.
@@ -176,17 +174,17 @@ pub(super) fn of_node(
         )),
         (None, None) => None,
     };
-    let mut lines: Vec<(Score, String, Value)> = Vec::new();
+    let mut lines: Vec<(Score, String, CauseDescription)> = Vec::new();
     let base = outcome.causes.nodes.iter();
     for (_, score, cause) in base.filter(|(on, ..)| *on == node && hindrance.is_none()) {
         let told = cause_text::cause(outcome, cause);
-        lines.push((*score, told, cause_text::cause_json(outcome, cause)));
+        lines.push((*score, told, cause_text::describe(outcome, cause)));
     }
     for found in found {
         let line = (
             found.score,
             cause_text::contribution(outcome, found, rsc),
-            cause_text::cause_json(outcome, &found.cause),
+            cause_text::describe(outcome, &found.cause),
         );
         if !lines.contains(&line) {
             lines.push(line);

@@ -1,21 +1,27 @@
-//! Explains a resource's placement: a short text summary, or JSON for each primitive.
+//! Explains a resource's placement: a short text summary, or a report for each primitive.
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-
 use super::{
-    Asked, cause_text,
+    Asked,
+    agent_output::agent_failure,
+    cause_text,
     node_scores::{OfNode, obstacles, of_node},
     planned_outcome, root_cause,
     suggestions::Trials,
     summary,
+    types::{
+        ActionExplanation, ActionReason, AgentFailure, NodeScore, PlannedAction,
+        ResourceExplanation, ScoreContribution, Suggestion,
+    },
 };
 use crate::{
+    executor::Words,
     policy::{
         NodeIdx, Outcome, RscIdx,
         causes::{ActionCause, Effect, ScoreLine},
     },
+    show::json_fields::TimeFormat,
     terms::Score,
 };
 
@@ -91,13 +97,23 @@ pub fn text(asked: &Asked, top: RscIdx, only: Option<NodeIdx>, scores: bool) -> 
     out
 }
 
-/// Formats the explanation as JSON, with one entry per primitive.
-pub fn json(asked: &Asked, top: RscIdx, only: Option<NodeIdx>) -> Value {
+/// Explains each primitive of a resource, and attaches its own part of `agent_output`.
+pub fn explain_primitives(
+    asked: &Asked,
+    top: RscIdx,
+    only: Option<NodeIdx>,
+    agent_output: &[Words],
+    format: TimeFormat,
+) -> Vec<ResourceExplanation> {
+    let facts = &asked.outcome.facts;
     let mut trials = Trials::of(asked);
-    let leaves = asked.outcome.facts.leaves(top).into_iter();
-    leaves
-        .map(|rsc| as_json(&answer(asked, &mut trials, rsc, only)))
-        .collect()
+    let explain = |rsc: RscIdx| {
+        let id = facts.rscs[rsc].id.as_str();
+        let own = agent_output.iter().filter(|output| output.rsc == id);
+        let failures = own.map(|output| agent_failure(output, format)).collect();
+        explain_primitive(asked, &mut trials, rsc, only, failures)
+    };
+    facts.leaves(top).into_iter().map(explain).collect()
 }
 
 /// Returns the resource's final score on each node.
@@ -114,32 +130,71 @@ pub(super) fn final_scores(outcome: &Outcome, rsc: RscIdx) -> BTreeMap<NodeIdx, 
     of_this.collect()
 }
 
-/// Explanation of one primitive.
-struct Answer {
-    rsc: String,
-    running: Vec<String>,
-    role: String,
-    planned: Option<String>,
-    fate: planned_outcome::Fate,
-    told: summary::Told,
-    nodes: Vec<OfNode>,
-    actions: Vec<Value>,
-}
-
-fn answer(asked: &Asked, trials: &mut Trials<'_>, rsc: RscIdx, only: Option<NodeIdx>) -> Answer {
+fn explain_primitive(
+    asked: &Asked,
+    trials: &mut Trials<'_>,
+    rsc: RscIdx,
+    only: Option<NodeIdx>,
+    failures: Vec<AgentFailure>,
+) -> ResourceExplanation {
     let outcome = &asked.outcome;
     let it = &outcome.facts.rscs[rsc];
     let name = |node: NodeIdx| cause_text::name(outcome, node).to_owned();
+    let plan = planned_outcome::of(outcome, rsc);
+    let summary = summary::of(asked, trials, rsc, only);
+    let mut sentences = vec![summary.head];
+    sentences.extend(summary.more);
+    let (cause, dependency_path) = summary.root.map(|root| (root.why, root.way)).unzip();
     let actions = required(outcome, rsc).into_iter();
-    Answer {
-        rsc: it.id.to_string(),
-        running: it.active.iter().map(|node| name(*node)).collect(),
+    let suggestions = summary.all_changes.into_iter().map(|change| Suggestion {
+        commands: change
+            .commands
+            .iter()
+            .map(|it| format!("crm {it}"))
+            .collect(),
+        effect: change.effect,
+    });
+    ResourceExplanation {
+        resource: it.id.to_string(),
+        running_on: it.active.iter().map(|node| name(*node)).collect(),
         role: it.role.to_string(),
-        planned: cause_text::placed(outcome, rsc).map(name),
-        fate: planned_outcome::of(outcome, rsc),
-        told: summary::of(asked, trials, rsc, only),
-        nodes: nodes(outcome, rsc, only),
-        actions: actions.map(|action| action_json(outcome, action)).collect(),
+        planned_on: cause_text::placed(outcome, rsc).map(name),
+        sentence: summary.sentence,
+        answer: sentences.join(" "),
+        plan: PlannedAction {
+            action: plan.does.name(),
+            blocked: plan.blocked,
+        },
+        cause,
+        dependency_path,
+        timed_changes: summary.times,
+        nodes: nodes(outcome, rsc, only)
+            .into_iter()
+            .map(node_score)
+            .collect(),
+        actions: actions
+            .map(|action| explain_action(outcome, action))
+            .collect(),
+        suggestions: suggestions.collect(),
+        failures,
+    }
+}
+
+fn node_score(node: OfNode) -> NodeScore {
+    let (obstacle, remedy) = node.obstacle.unzip();
+    let contributions = node.contributions.into_iter();
+    NodeScore {
+        node: node.name,
+        score: node.score.map(|score| score.to_string()),
+        hindrance: node.hindrance.map(|it| it.why),
+        obstacle,
+        remedy: remedy.flatten().map(|command| format!("crm {command}")),
+        contributions: contributions
+            .map(|(score, _, cause)| ScoreContribution {
+                score: score.to_string(),
+                cause,
+            })
+            .collect(),
     }
 }
 
@@ -198,22 +253,20 @@ pub(super) fn required(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCause> {
     .collect()
 }
 
-/// Formats an action and its causes as JSON.
-pub(super) fn action_json(outcome: &Outcome, action: &ActionCause) -> Value {
+/// Returns an action and its causes.
+pub(super) fn explain_action(outcome: &Outcome, action: &ActionCause) -> ActionExplanation {
     let whom = outcome.whom(action.action);
-    let because = |effect: Effect| -> Vec<Value> {
+    let because = |effect: Effect| -> Vec<ActionReason> {
         let own = action.causes.iter().filter(|it| it.0 == effect);
-        let own = own.map(|(_, cause)| cause_text::cause_json(outcome, cause));
+        let own = own.map(|(_, cause)| ActionReason::Cause(cause_text::describe(outcome, cause)));
         let others = outcome.causes.consequences.iter();
         let others = others.filter(|it| it.action == action.action && it.effect == effect);
-        let others = others.map(|it| {
-            json!({
-                "action": it.by.0,
-                "cause": cause_text::action(outcome, it.by),
-                "constraint": it.constraint.as_deref(),
-            })
+        let others = others.map(|it| ActionReason::Action {
+            action: it.by.0,
+            cause: cause_text::action(outcome, it.by),
+            constraint: it.constraint.as_deref().map(str::to_owned),
         });
-        let mut all: Vec<Value> = Vec::new();
+        let mut all: Vec<ActionReason> = Vec::new();
         for one in own.chain(others) {
             if !all.contains(&one) {
                 all.push(one);
@@ -221,17 +274,19 @@ pub(super) fn action_json(outcome: &Outcome, action: &ActionCause) -> Value {
         }
         all
     };
-    json!({
-        "number": action.action.0,
-        "task": whom.as_ref().map(|whom| whom.task.to_string()),
-        "resource": whom.as_ref().and_then(|whom| whom.rsc).map(|rsc| cause_text::id(outcome, rsc)),
-        "node": whom.as_ref().and_then(|whom| whom.node).map(|node| cause_text::name(outcome, node)),
-        "interval_ms": whom.as_ref().map(|whom| whom.interval_ms),
-        "runnable": action.runnable,
-        "reason": action.reason.as_deref(),
-        "required_by": because(Effect::Required),
-        "blocked_by": because(Effect::Blocked),
-    })
+    let rsc = whom.as_ref().and_then(|whom| whom.rsc);
+    let node = whom.as_ref().and_then(|whom| whom.node);
+    ActionExplanation {
+        number: action.action.0,
+        task: whom.as_ref().map(|whom| whom.task.to_string()),
+        resource: rsc.map(|rsc| cause_text::id(outcome, rsc).to_owned()),
+        node: node.map(|node| cause_text::name(outcome, node).to_owned()),
+        interval_ms: whom.as_ref().map(|whom| whom.interval_ms),
+        runnable: action.runnable,
+        reason: action.reason.as_deref().map(str::to_owned),
+        required_by: because(Effect::Required),
+        blocked_by: because(Effect::Blocked),
+    }
 }
 
 /// Returns the setting that keeps the resource stopped, if any.
@@ -244,44 +299,6 @@ fn told_to_stop(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
         "target-role=Stopped".to_owned()
     } else {
         format!("target-role=Stopped of {}", cause_text::id(outcome, whose))
-    })
-}
-
-fn as_json(answer: &Answer) -> Value {
-    let mut spoken = vec![answer.told.head.as_str()];
-    spoken.extend(answer.told.more.iter().map(String::as_str));
-    let spoken = spoken.join(" ");
-    json!({
-        "resource": answer.rsc,
-        "running_on": answer.running,
-        "role": answer.role,
-        "planned_on": answer.planned,
-        "sentence": answer.told.sentence,
-        "answer": spoken,
-        "plan": {
-            "action": answer.fate.does.name(),
-            "blocked": answer.fate.blocked,
-        },
-        "cause": answer.told.root.as_ref().map(|root| &root.why),
-        "by_way_of": answer.told.root.as_ref().map(|root| &root.way),
-        "time": answer.told.times,
-        "nodes": answer.nodes.iter().map(|node| json!({
-            "node": node.name,
-            "score": node.score.map(|score| score.to_string()),
-            "hindrance": node.hindrance.map(|it| it.why),
-            "obstacle": node.obstacle.as_ref().map(|(why, _)| why),
-            "ended_by": node.obstacle.as_ref().and_then(|(_, cure)| cure.as_ref()).map(|cure| format!("crm {cure}")),
-            "contributions": node.contributions.iter().map(|(score, _, cause)| {
-                let mut value = cause.clone();
-                value["score"] = score.to_string().into();
-                value
-            }).collect::<Vec<_>>(),
-        })).collect::<Vec<_>>(),
-        "actions": answer.actions,
-        "to_change_it": answer.told.all_changes.iter().map(|change| json!({
-            "commands": change.commands.iter().map(|command| format!("crm {command}")).collect::<Vec<_>>(),
-            "effect": change.effect,
-        })).collect::<Vec<_>>(),
     })
 }
 

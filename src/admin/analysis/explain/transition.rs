@@ -3,9 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
-
-use super::{Asked, cause_text, resource};
+use super::{
+    Asked, cause_text,
+    resource::explain_action,
+    types::{StepAction, TransitionExplanation, TransitionStep},
+};
 use crate::{
     graph::{Action, ActionId, ActionKind, Graph},
     ops::plan::summary,
@@ -13,16 +15,20 @@ use crate::{
         Outcome,
         causes::{ActionCause, Effect},
     },
-    show::json_fields::moment,
+    show::json_fields::{TimeFields, TimeFormat},
     terms::DateTime,
 };
 
 /// Maximum number of reasons shown per action; JSON output has all of them.
 const REASONS: usize = 4;
 
-/// Explains the transition computed from a CIB, as text and JSON. `name` identifies a saved
-/// scheduler input.
-pub fn explain(asked: &Asked, name: Option<&str>) -> (String, Value) {
+/// Explains the transition computed from a CIB, as text and in structured form. `name` identifies
+/// a saved scheduler input.
+pub fn explain(
+    asked: &Asked,
+    name: Option<&str>,
+    format: TimeFormat,
+) -> (String, TransitionExplanation) {
     let outcome = &asked.outcome;
     let steps = in_order(&outcome.graph);
     let blocked: Vec<&ActionCause> = outcome
@@ -52,27 +58,29 @@ pub fn explain(asked: &Asked, name: Option<&str>) -> (String, Value) {
         }
     }
     let of = |id: ActionId| outcome.causes.actions.iter().find(|it| it.action == id);
-    let json = json!({
-        "input": name,
-        "time": DateTime::from_epoch(asked.input.now_s).to_string(),
-        "at": moment(asked.input.now_s.saturating_mul(1000)),
-        "quorum": outcome.facts.quorate,
-        "summary": summary(outcome),
-        "sentences": super::news(outcome, usize::MAX),
-        "actions": steps.iter().map(|step| {
-            let mut value = match of(step.id) {
-                Some(action) => resource::action_json(outcome, action),
-                None => json!({ "number": step.id.0 }),
-            };
-            value["key"] = step.key.clone().into();
-            value["pseudo"] = (step.kind == ActionKind::Pseudo).into();
-            value["waits_for"] = inputs(&outcome.graph, step.id).into();
-            value
-        }).collect::<Vec<_>>(),
-        "blocked": blocked.iter().map(|action| resource::action_json(outcome, action)).collect::<Vec<_>>(),
-        "warnings": outcome.warnings.iter().map(|warning| warning.text.clone()).collect::<Vec<_>>(),
+    let actions = steps.iter().map(|step| TransitionStep {
+        action: match of(step.id) {
+            Some(action) => StepAction::Explained(explain_action(outcome, action)),
+            None => StepAction::Unexplained { number: step.id.0 },
+        },
+        key: step.key.clone(),
+        pseudo: step.kind == ActionKind::Pseudo,
+        waits_for: inputs(&outcome.graph, step.id),
     });
-    (text, json)
+    let explanation = TransitionExplanation {
+        input: name.map(str::to_owned),
+        time: TimeFields::new(asked.input.now_s, format),
+        quorum: outcome.facts.quorate,
+        summary: summary(outcome),
+        sentences: super::news(outcome, usize::MAX),
+        actions: actions.collect(),
+        blocked: blocked
+            .iter()
+            .map(|action| explain_action(outcome, action))
+            .collect(),
+        warnings: outcome.warnings.iter().map(|it| it.text.clone()).collect(),
+    };
+    (text, explanation)
 }
 
 /// Whether the action belongs to an unplaced resource. Such actions are not reported as blocked.

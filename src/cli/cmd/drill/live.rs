@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{as_json, as_text};
+use super::as_text;
 use crate::{
     access,
     analysis::forecast::{self, Interruption, Verdict},
@@ -15,6 +15,7 @@ use crate::{
     failure::Failure,
     fencer,
     ops::{facts::facts_of, node, object, plan, wait},
+    reports::drill::DrillReport,
     rpc::AdminRequest,
     shell::Shell,
     terms::{CrmExit, span},
@@ -267,7 +268,7 @@ fn report(
         });
         let value = json!({
             "node": node,
-            "drill": as_json(verdict),
+            "drill": DrillReport::from(verdict),
             "fencing_ms": fenced_ms,
             "resources": lines.collect::<Vec<_>>(),
         });

@@ -1,0 +1,32 @@
+//! Results of the health checks, as listed by `crm doctor`.
+
+use crate::{
+    access::Access,
+    analysis::doctor::{Finding, Patient, examine, request},
+    clock,
+    failure::Failure,
+    ops::{
+        cluster::{cluster_status, reports},
+        facts::facts_of,
+    },
+};
+
+/// Runs all checks and returns the findings, most severe first.
+pub fn run_checks(access: &mut dyn Access) -> Result<Vec<Finding>, Failure> {
+    let cib = access.cib()?;
+    let facts = facts_of(&cib);
+    let (cluster, nodes) = if access.live() {
+        let cluster = cluster_status(access)?;
+        let nodes = reports(access, request(&facts, &cluster))?;
+        (Some(cluster), nodes)
+    } else {
+        (None, Vec::new())
+    };
+    Ok(examine(&Patient {
+        cib: &cib,
+        facts: &facts,
+        cluster: cluster.as_ref(),
+        nodes: &nodes,
+        now_s: clock::wall_s(),
+    }))
+}

@@ -1,0 +1,222 @@
+//! Results of simulated node failures, as shown by `crm drill`.
+
+use serde::Serialize;
+
+use crate::{
+    access::Access,
+    analysis::{
+        forecast::{self, Fate, Verdict, fate_text},
+        quorum::Votes,
+        takeover,
+    },
+    cib::Cib,
+    clock,
+    failure::Failure,
+    ops::{cluster::cluster_status, facts::facts_of},
+    policy::facts::{Facts, Node},
+    terms::CrmExit,
+};
+
+/// Outcome of a simulated failure.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Drill))]
+pub struct DrillReport {
+    /// Name of the node or site that fails.
+    pub failure: String,
+    /// The nodes that fail together.
+    pub nodes: Vec<String>,
+    /// Whether the remaining nodes have quorum, if known.
+    pub quorate: Option<bool>,
+    /// The nodes that are fenced.
+    pub fenced: Vec<String>,
+    /// Whether no service is lost.
+    pub survives: bool,
+    /// Outcome for each primitive that was running.
+    pub resources: Vec<ResourceOutcome>,
+    /// Remaining capacities, if the placement strategy uses them.
+    pub capacity: Vec<RemainingCapacity>,
+}
+
+/// Predicted outcome for a resource.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Fate))]
+pub struct ResourceOutcome {
+    /// The primitive's id.
+    pub resource: String,
+    /// `survives`, `fewer`, `moves`, `promoted`, `unpromoted` or `lost`.
+    pub verdict: &'static str,
+    /// Whether the resource or its promoted role is lost.
+    pub lost: bool,
+    /// The nodes on which it runs or is promoted afterwards, unless it is unaffected or stopped.
+    pub nodes: Option<Vec<String>>,
+    /// Description of the outcome.
+    pub text: String,
+    /// Why the resource is not recovered.
+    pub why: Option<String>,
+    /// Expected downtime in milliseconds, if the service is restored.
+    pub expected_ms: Option<u64>,
+    /// Whether every step has a recorded duration.
+    pub all_times_known: Option<bool>,
+    /// Downtime in milliseconds if every step takes its full timeout.
+    pub worst_ms: Option<u64>,
+    /// Delay from the failure to the start of recovery, excluding the fence device's own time.
+    pub wait_ms: Option<u64>,
+    /// What ends that wait: `fencing`, `watchdog`, `stop-budget` or `confirmation`.
+    pub wait_for: Option<&'static str>,
+}
+
+/// Remaining capacity of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Left))]
+pub struct RemainingCapacity {
+    /// The node's name.
+    pub node: String,
+    /// The utilization attribute.
+    pub what: String,
+    /// The remaining amount.
+    pub left: i64,
+    /// The total amount.
+    pub of: i64,
+}
+
+impl From<&Verdict> for DrillReport {
+    fn from(verdict: &Verdict) -> Self {
+        let resources = verdict.fates.iter();
+        let capacity = verdict.capacity.iter().cloned();
+        Self {
+            failure: verdict.failure.name.clone(),
+            nodes: verdict.failure.nodes.clone(),
+            quorate: verdict.failure.quorate,
+            fenced: verdict.fenced.clone(),
+            survives: verdict.lost().next().is_none(),
+            resources: resources
+                .map(|(rsc, fate)| resource_outcome(verdict, rsc, fate))
+                .collect(),
+            capacity: capacity
+                .map(|(node, what, left, of)| RemainingCapacity {
+                    node,
+                    what,
+                    left,
+                    of,
+                })
+                .collect(),
+        }
+    }
+}
+
+fn resource_outcome(verdict: &Verdict, rsc: &str, fate: &Fate) -> ResourceOutcome {
+    let downtime = verdict.interruptions.iter().find(|it| it.rsc == rsc);
+    let wait = verdict.waits.get(rsc);
+    let (keyword, nodes, why) = match fate {
+        Fate::Stays => ("survives", None, None),
+        Fate::Fewer { on, .. } => ("fewer", Some(on), None),
+        Fate::Moves { to, .. } => ("moves", Some(to), None),
+        Fate::Promotes { on } => ("promoted", Some(on), None),
+        Fate::Unpromoted { on } => ("unpromoted", Some(on), None),
+        Fate::Lost { why } => ("lost", None, Some(why)),
+    };
+    ResourceOutcome {
+        resource: rsc.to_owned(),
+        verdict: keyword,
+        lost: fate.is_lost(),
+        nodes: nodes.cloned(),
+        text: fate_text(fate),
+        why: why.cloned(),
+        expected_ms: downtime.and_then(|it| it.ms),
+        all_times_known: downtime.map(|it| it.known),
+        worst_ms: downtime.map(|it| it.worst_ms),
+        wait_ms: wait.and_then(|wait| wait.ms()),
+        wait_for: wait.map(|wait| wait.kind()),
+    }
+}
+
+/// The failure to simulate.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Scenario {
+    /// One node.
+    Node(String),
+    /// All nodes of a site at once.
+    Site {
+        /// The node attribute that holds the site name.
+        by: String,
+        /// Name of the site.
+        name: String,
+    },
+    /// Each node, one at a time.
+    EachNode,
+}
+
+/// Simulates the failure and returns one result per set of lost nodes.
+pub fn simulate(
+    access: &mut dyn Access,
+    cib: &Cib,
+    scenario: &Scenario,
+) -> Result<Vec<Verdict>, Failure> {
+    let cluster = match access.live() {
+        true => Some(cluster_status(access)?),
+        false => None,
+    };
+    let input = clock::input_at(clock::wall_s());
+    let facts = facts_of(cib);
+    let votes = Votes::of(cluster.as_ref(), &facts);
+    failures(&facts, &votes, scenario)?
+        .iter()
+        .map(|failure| {
+            let waits = takeover::waits(cib, &facts, cluster.as_ref(), &failure.nodes);
+            forecast::drill(cib.root(), failure, &input).map(|it| Verdict { waits, ..it })
+        })
+        .collect::<Result<_, _>>()
+        .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))
+}
+
+/// Resolves a scenario to the sets of nodes that fail together.
+fn failures(
+    facts: &Facts,
+    votes: &Votes,
+    scenario: &Scenario,
+) -> Result<Vec<forecast::Failure>, Failure> {
+    let failure = |name: String, nodes: Vec<String>| forecast::Failure {
+        quorate: votes.quorate(&nodes),
+        name,
+        nodes,
+    };
+    if let Scenario::Node(name) = scenario {
+        let Some(node) = facts.node_by_name(name) else {
+            let known: Vec<&str> = facts.nodes.iter().map(|node| node.name.as_str()).collect();
+            let text = format!("there is no node {name:?}");
+            return Err(Failure::new(CrmExit::NO_HOST, text)
+                .cure(format!("the nodes are: {}", known.join(", "))));
+        };
+        let name = facts.nodes[node].name.to_string();
+        return Ok(vec![failure(name.clone(), vec![name])]);
+    }
+    if let Scenario::Site { by, name: site } = scenario {
+        let site_of = |node: &Node| {
+            let special = format!("#{by}-name");
+            let value = node.attributes.get(by.as_str());
+            value
+                .or_else(|| node.attributes.get(&special))
+                .map(str::to_owned)
+        };
+        let there = facts
+            .nodes
+            .iter()
+            .filter(|node| site_of(node).as_deref() == Some(site));
+        let nodes: Vec<String> = there.map(|node| node.name.to_string()).collect();
+        if nodes.is_empty() {
+            let mut known: Vec<String> = facts.nodes.iter().filter_map(site_of).collect();
+            known.sort();
+            known.dedup();
+            let text = format!("no node has the attribute {by}={site}");
+            return Err(
+                Failure::new(CrmExit::NO_SUCH, text).cure(if known.is_empty() {
+                    format!("set it with: crm node attribute NODE set {by} {site}")
+                } else {
+                    format!("known values: {}", known.join(", "))
+                }),
+            );
+        }
+        return Ok(vec![failure(format!("{by} {site}"), nodes)]);
+    }
+    Ok(forecast::single_failures(facts, votes))
+}

@@ -1,0 +1,169 @@
+//! The event timeline of `crm history log`, built from the cluster's own records of configuration
+//! changes, transitions, resource operations and fencing. It does not need the systemd journal.
+//!
+//! Changes are stored on every node, fencing by the fencers, and operations in the CIB status. The
+//! status holds only the latest run of each operation, but each saved scheduler input contains the
+//! status of its time.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde::Serialize;
+
+use super::{
+    explain::load_transition,
+    transitions::{TransitionReport, split_words},
+};
+use crate::{
+    access::Access,
+    analysis::events::{Event, Kind, Operations, done_by_agents, remembered},
+    cib::Cib,
+    failure::Failure,
+    ops::{object, transition_archive},
+    rpc::Paths,
+    scheduler_inputs,
+    show::json_fields::moment,
+    terms::CrmExit,
+    xml::Element,
+};
+
+/// An event in the cluster's history.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct EventReport {
+    /// Unix time in seconds.
+    #[serde(rename = "time")]
+    pub time_s: i64,
+    /// The same time in RFC 3339 format.
+    pub at: String,
+    /// `change`, `transition`, `fencing` or `operation`.
+    pub kind: &'static str,
+    /// Description of the event.
+    pub text: String,
+    /// Nodes and resources involved.
+    pub about: Vec<String>,
+}
+
+impl From<&Event> for EventReport {
+    fn from(event: &Event) -> Self {
+        Self {
+            time_s: event.time_s,
+            at: moment(event.time_s.saturating_mul(1000)),
+            kind: event.kind.word(),
+            text: event.text.clone(),
+            about: event.about.clone(),
+        }
+    }
+}
+
+/// Returns the `last` newest events since `since_s` for these nodes and resources, or for all if
+/// none are given. The oldest comes first.
+pub fn list(
+    access: &mut dyn Access,
+    data: &Path,
+    about: &[String],
+    since_s: Option<i64>,
+    last: usize,
+) -> Result<Vec<EventReport>, Failure> {
+    let (names, _) = resolve_filter(&access.cib()?, about)?;
+    let mut events = collect(access, data, last, &|_| true)?;
+    events.retain(|event| {
+        since_s.is_none_or(|since_s| event.time_s >= since_s)
+            && (names.is_empty() || names.iter().any(|name| event.about.contains(name)))
+    });
+    events.sort();
+    let newest = events.len().saturating_sub(last);
+    Ok(events[newest..].iter().map(EventReport::from).collect())
+}
+
+/// Resolves arguments to node and resource names, and to the start time of a named transition.
+pub fn resolve_filter(cib: &Cib, words: &[String]) -> Result<(Vec<String>, Option<i64>), Failure> {
+    let known = names_in(cib.root());
+    let (mut names, mut from_s) = (Vec::new(), None);
+    for word in words {
+        if known.contains(word.as_str()) {
+            names.push(word.clone());
+            // The operations of a group or clone are recorded for its members.
+            let whole = object::resource(cib.root(), word).map(|(element, _)| element);
+            let inside = whole.into_iter().flat_map(Element::descendants);
+            let inside = inside.filter(|element| object::is_resource(element.tag()));
+            names.extend(inside.filter_map(Element::id).map(str::to_owned));
+        } else if word.starts_with('-') || scheduler_inputs::Name::parse(word).is_some() {
+            let (transition, _) = load_transition(&Paths::from_env().data, word)?;
+            from_s = Some(transition.input.now_s);
+        } else {
+            let text = format!("there is no node, resource or transition {word:?}");
+            return Err(Failure::new(CrmExit::NO_SUCH, text)
+                .cure("crm node show, crm resource status and crm history list them"));
+        }
+    }
+    Ok((names, from_s))
+}
+
+/// Returns the names of all nodes and resources, including those that exist only in the history.
+fn names_in(root: &Element) -> BTreeSet<&str> {
+    let all = root.descendants();
+    all.filter_map(|element| match element.tag() {
+        "node" | "node_state" => element.get("uname"),
+        "primitive" | "group" | "clone" | "master" | "bundle" | "lrm_resource" => element.id(),
+        _ => None,
+    })
+    .collect()
+}
+
+/// Returns all events, unsorted, with the `last` newest transitions. Their summaries are reduced to
+/// the lines that `include` accepts.
+pub fn collect(
+    access: &mut dyn Access,
+    data: &Path,
+    last: usize,
+    include: &dyn Fn(&str) -> bool,
+) -> Result<Vec<Event>, Failure> {
+    let cib = access.cib()?;
+    let mut operations = Operations::new();
+    done_by_agents(cib.root(), &mut operations);
+    let mut events = transitions(access, data, last, include, &mut operations);
+    events.extend(operations.into_values());
+    if access.live() {
+        events.extend(remembered(access)?);
+    }
+    Ok(events)
+}
+
+/// Returns the transitions saved on all nodes that respond.
+fn transitions(
+    access: &mut dyn Access,
+    data: &Path,
+    last: usize,
+    include: &dyn Fn(&str) -> bool,
+    operations: &mut Operations,
+) -> Vec<Event> {
+    let all = transition_archive::list(access, data, last).unwrap_or_default();
+    let mut events = Vec::new();
+    for name in &all.found {
+        // The input may have been overwritten since it was listed.
+        let Ok(kept) = transition_archive::read(access, data, name) else {
+            continue;
+        };
+        done_by_agents(&kept.cib, operations);
+        let mut report = TransitionReport::new(name, &kept);
+        report.summary.retain(|line| include(line));
+        let what = match report.summary.as_slice() {
+            [] => format!("{} actions", report.actions),
+            lines => lines.join(", "),
+        };
+        let named = names_in(&kept.cib);
+        let about = report.summary.iter().flat_map(|line| split_words(line));
+        let about = about.filter(|word| named.contains(word));
+        events.push(Event {
+            time_s: report.time_s,
+            kind: Kind::Transition,
+            number: i64::from(name.name.number),
+            text: format!("{name}: {what}"),
+            about: about.map(str::to_owned).collect(),
+            failed: false,
+            routine: false,
+            took_ms: None,
+        });
+    }
+    events
+}

@@ -1,0 +1,157 @@
+//! Explanations of resources, nodes and transitions, looked up by name as in `crm explain`.
+
+use std::path::Path;
+
+use crate::{
+    access::{self, Access},
+    analysis::explain::{
+        Asked, agent_output, node, resource, transition,
+        types::{NodeExplanation, ResourceExplanation, TransitionExplanation},
+    },
+    cib::Cib,
+    failure::Failure,
+    ops::{resource::no_resource, transition_archive},
+    scheduler_inputs,
+    show::json_fields::TimeFormat,
+    terms::CrmExit,
+    xml::Limits,
+};
+
+/// Explains the placement of each primitive of a resource, or why it is not on the node `only`.
+pub fn explain_resource(
+    access: &mut dyn Access,
+    id: &str,
+    only: Option<&str>,
+    format: TimeFormat,
+) -> Result<Vec<ResourceExplanation>, Failure> {
+    let asked = Asked::present(access)?;
+    let only = only.map(|name| asked.node(name)).transpose()?;
+    let rsc = asked
+        .resource(id)
+        .ok_or_else(|| no_resource(asked.cib.root(), id))?;
+    let output = agent_output::said(access, &asked, rsc);
+    Ok(resource::explain_primitives(
+        &asked, rsc, only, &output, format,
+    ))
+}
+
+/// Explains a node's state and resources.
+pub fn explain_node(access: &mut dyn Access, name: &str) -> Result<NodeExplanation, Failure> {
+    let asked = Asked::present(access)?;
+    let node = asked.node(name)?;
+    Ok(node::explain(&asked, node, false).1)
+}
+
+/// Explains each action of a saved transition.
+pub fn explain_transition(
+    saved: scheduler_inputs::Saved,
+    format: TimeFormat,
+) -> TransitionExplanation {
+    let name = saved.name.to_string();
+    transition::explain(&evaluate(saved), Some(&name), format).1
+}
+
+fn evaluate(saved: scheduler_inputs::Saved) -> Asked {
+    Asked::of(Cib::new(saved.cib), None, saved.transition.is_none())
+}
+
+/// Loads and evaluates a saved scheduler input, given by number or path. Also returns its name.
+pub fn load_transition(data: &Path, which: &str) -> Result<(Asked, String), Failure> {
+    if which.contains('/') || which.ends_with(".xml") {
+        return load_file(which);
+    }
+    if let Some((node, number)) = which.split_once(':')
+        && let Some(name) = scheduler_inputs::Name::parse(number)
+    {
+        let kept = transition_archive::fetch(&mut *access::daemon(), node, name)?;
+        return Ok((evaluate(kept), format!("{node}:{name}")));
+    }
+    let Some(name) = scheduler_inputs::meant(data, which) else {
+        return Err(Failure::usage(format!("{which:?} is not a transition"))
+            .cure("give a number, as crm history lists them, -1 for the one before the newest, NODE:NUMBER for one of another node, or a file"));
+    };
+    let kept = scheduler_inputs::read(data, name).map_err(|error| unreadable(data, name, error))?;
+    Ok((evaluate(kept), name.to_string()))
+}
+
+fn load_file(path: &str) -> Result<(Asked, String), Failure> {
+    let failed = |error: String| Failure::new(CrmExit::NO_INPUT, format!("{path}: {error}"));
+    let mut text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
+    if path.ends_with(".bz2") {
+        text = scheduler_inputs::unpack(&text).map_err(|error| failed(error.to_string()))?;
+    }
+    let cib = Cib::parse(&text, &Limits::STORED).map_err(|error| failed(error.to_string()))?;
+    let sanitized = scheduler_inputs::transition_of(&text).is_none();
+    Ok((Asked::of(cib, None, sanitized), path.to_owned()))
+}
+
+/// Returns the error for an unreadable scheduler input, with a hint on where to find others.
+fn unreadable(
+    data: &Path,
+    name: scheduler_inputs::Name,
+    error: scheduler_inputs::Error,
+) -> Failure {
+    let folder = scheduler_inputs::folder(data);
+    let absent = matches!(&error, scheduler_inputs::Error::Io(error) if error.kind() == std::io::ErrorKind::NotFound);
+    if !absent {
+        let file = scheduler_inputs::file(data, name);
+        return Failure::new(CrmExit::NO_INPUT, format!("{}: {error}", file.display()))
+            .cure("crm history lists what was saved; it is readable for root");
+    }
+    let message = format!("there is no {name} in {}", folder.display());
+    let cure = match scheduler_inputs::list(data).unwrap_or_default().last() {
+        Some(last) => format!("the newest is {last}; crm history lists all, those of other nodes as NODE:NUMBER"),
+        None => "a transition is saved on the node that was the coordinator then: crm history lists all; or name a file".to_owned(),
+    };
+    Failure::new(CrmExit::NO_SUCH, message).cure(cure)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_saved_transition_by_number_or_hints_at_others() {
+        let data = tempfile::tempdir().expect("a temporary folder");
+        let missing = |which| {
+            load_transition(data.path(), which)
+                .err()
+                .expect("it is not there")
+        };
+        let none = missing("7");
+        assert!(
+            none.message.starts_with("there is no pe-input-7 in "),
+            "{none:?}"
+        );
+        assert!(
+            none.help
+                .expect("a cure")
+                .contains("the node that was the coordinator")
+        );
+        std::fs::create_dir(scheduler_inputs::folder(data.path())).expect("a folder");
+        let name = scheduler_inputs::Name::parse("pe-warn-3").expect("a name");
+        let packed =
+            scheduler_inputs::pack(Cib::empty().root(), 9, 1_000).expect("memory takes all");
+        std::fs::write(scheduler_inputs::file(data.path(), name), packed)
+            .expect("a file is written");
+        let (asked, told) = load_transition(data.path(), "pe-warn-3").expect("it is there");
+        assert_eq!((asked.input.now_s, told.as_str()), (1_000, "pe-warn-3"));
+        assert!(!asked.input.sanitized, "a coordinator leaves nothing out");
+        let other = missing("3");
+        assert!(
+            other
+                .help
+                .expect("a cure")
+                .contains("the newest is pe-warn-3")
+        );
+        assert!(missing("seven").message.contains("not a transition"));
+        let older = scheduler_inputs::Name::parse("2").expect("a name");
+        let packed = scheduler_inputs::pack(Cib::empty().root(), 8, 900).expect("memory takes all");
+        std::fs::write(scheduler_inputs::file(data.path(), older), packed)
+            .expect("a file is written");
+        let names = scheduler_inputs::list(data.path()).expect("a folder");
+        let (_, before) = load_transition(data.path(), "-1").expect("it is there");
+        assert_eq!(before, names[0].to_string(), "the one before the newest");
+        assert!(missing("-2").message.contains("not a transition"));
+    }
+}

@@ -1,0 +1,421 @@
+//! The status of the cluster, its nodes and its resources, as shown by `crm status`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize as _, Serialize};
+use serde_json::Value;
+
+use super::load_balancer::{self, SpeakerStatus, VirtualServerStatus};
+use crate::{
+    access::Access,
+    analysis::problems,
+    clock,
+    failure::Failure,
+    ops::{
+        cluster::{coordinator, quorate},
+        config_history::{Wish, wishes},
+        facts::facts_of,
+    },
+    policy::{
+        RscIdx,
+        facts::{Facts, FailedOp, Kind, Node},
+    },
+    rpc::{PathStatus, TrialNote},
+    show,
+    terms::OcfExit,
+};
+
+/// The full status. Fields that only the daemon knows are `None` for a CIB file.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct StatusReport {
+    /// The cluster's name.
+    pub cluster: Option<String>,
+    /// The DC's name.
+    pub dc: Option<String>,
+    /// Whether the cluster has quorum.
+    pub quorate: bool,
+    /// The Raft term.
+    pub term: Option<u64>,
+    /// The responding node.
+    pub this_node: Option<String>,
+    /// The CIB version: `ADMIN_EPOCH.EPOCH.NUM_UPDATES`.
+    pub cib: String,
+    /// Unix time of the report, in seconds.
+    #[serde(rename = "time")]
+    pub time_s: i64,
+    /// All nodes.
+    pub nodes: Vec<NodeStatus>,
+    /// The top-level resources.
+    pub resources: Vec<ResourceStatus>,
+    /// Failed resource operations.
+    pub failures: Vec<FailedOperation>,
+    /// Problems that need an operator's attention.
+    #[serde(rename = "troubles")]
+    pub problems: Vec<ClusterProblem>,
+    /// Ids of the current voters.
+    #[serde(rename = "votes")]
+    pub voters: Option<Vec<u64>>,
+    /// Network paths from the responding node to its peers.
+    pub paths: Option<Vec<PathStatus>>,
+    /// Additional daemon status, which has no fixed schema.
+    pub more: Option<Value>,
+    /// Move and ban constraints.
+    pub moves: Vec<MoveConstraint>,
+    /// The change that is awaiting confirmation.
+    pub trial: Option<TrialNote>,
+}
+
+/// The status of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct NodeStatus {
+    /// The node's id.
+    pub id: String,
+    /// The node's name.
+    pub name: String,
+    /// Whether it is online.
+    pub online: bool,
+    /// Whether its state is unknown, so that it must be fenced.
+    pub unclean: bool,
+    /// Whether it is joining.
+    pub pending: bool,
+    /// Whether it is in standby.
+    pub standby: bool,
+    /// Whether it is in maintenance.
+    pub maintenance: bool,
+    /// Whether it is shutting down.
+    pub shutdown: bool,
+    /// Node attributes, except those that start with `#`.
+    pub attributes: BTreeMap<String, String>,
+    /// Number of resources that run on it.
+    pub resources_running: u64,
+    /// How it is stopped before its resources are recovered.
+    pub protection: Option<NodeProtection>,
+}
+
+/// The mechanism that ensures a lost node runs no resources.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct NodeProtection {
+    /// `fencing`, `watchdog`, `lease`, `nothing` or `unknown`.
+    pub by: &'static str,
+    /// Description of the mechanism.
+    pub text: String,
+    /// For a lost node: `lease`, `watchdog`, or the name of the node that fenced it.
+    pub proof: Option<String>,
+    /// `proof` in structured form.
+    pub proven: Option<LossProof>,
+}
+
+/// How the loss of a node was proven.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Proof))]
+pub struct LossProof {
+    /// The kind of proof.
+    pub level: ProofLevel,
+    /// The node that performed the fencing.
+    pub by: Option<String>,
+}
+
+/// A kind of proof that a lost node runs no resources.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Level))]
+#[serde(rename_all = "lowercase")]
+pub enum ProofLevel {
+    /// The node was powered off.
+    Fenced,
+    /// The node was reset by its watchdog.
+    Watchdog,
+    /// The node's run lease expired, and the time for it to stop its resources has passed.
+    Lease,
+}
+
+impl LossProof {
+    /// Parses a recorded proof. Any value but `lease` and `watchdog` names the fencing node.
+    fn parse(proof: &str) -> Self {
+        let (level, by) = match proof {
+            "watchdog" => (ProofLevel::Watchdog, None),
+            "lease" => (ProofLevel::Lease, None),
+            node => (ProofLevel::Fenced, Some(node.to_owned())),
+        };
+        Self { level, by }
+    }
+}
+
+/// The status of a resource.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct ResourceStatus {
+    /// The resource's id.
+    pub id: String,
+    /// `primitive`, `group`, `clone` or `bundle`.
+    pub kind: &'static str,
+    /// Whether the cluster manages it.
+    pub managed: bool,
+    /// Whether it has failed.
+    pub failed: bool,
+    /// Whether further actions on it are blocked.
+    pub blocked: bool,
+    /// Whether it is in maintenance.
+    pub maintenance: bool,
+    /// The configured target role.
+    pub target_role: Option<String>,
+    /// Its members, or its own state.
+    #[serde(flatten)]
+    pub details: ResourceDetails,
+}
+
+/// The part of a resource's status that depends on whether it has members.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(untagged)]
+pub enum ResourceDetails {
+    /// A group, clone or bundle.
+    Collective {
+        /// Its members or instances.
+        members: Vec<ResourceStatus>,
+    },
+    /// A resource without members.
+    Primitive {
+        /// The agent: `CLASS[:PROVIDER]:TYPE`.
+        agent: String,
+        /// The current role.
+        role: String,
+        /// Whether it is active on any node.
+        active: bool,
+        /// The nodes on which it is active.
+        nodes: Vec<String>,
+        /// The operation in progress.
+        pending: Option<String>,
+        /// Whether it was removed from the configuration.
+        orphaned: bool,
+        /// Present only for a virtual server.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        virtual_server: Option<Vec<VirtualServerStatus>>,
+        /// Present only for a VRRP speaker.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        vrrp: Option<Vec<SpeakerStatus>>,
+    },
+}
+
+/// A failed resource operation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Failed))]
+pub struct FailedOperation {
+    /// The resource's id.
+    pub resource: String,
+    /// The node on which the operation ran.
+    pub node: String,
+    /// The operation key, such as `db_start_0`.
+    pub operation: String,
+    /// The agent's OCF exit code.
+    pub rc: i32,
+    /// Description of the exit code.
+    pub rc_text: String,
+    /// The execution status, as an integer code.
+    // The released OpenAPI document declares an object.
+    #[cfg_attr(feature = "openapi", schema(value_type = Object))]
+    pub status: i32,
+}
+
+/// A problem that needs an operator's attention.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Trouble))]
+pub struct ClusterProblem {
+    /// The affected object: `node n1`, `resource db` or `cluster`.
+    pub what: String,
+    /// Description of the problem.
+    pub why: String,
+    /// Command that shows details or fixes the problem.
+    pub look: String,
+}
+
+/// A move or ban constraint.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct MoveConstraint {
+    /// The constraint's id.
+    pub id: String,
+    /// The resource's id.
+    pub resource: String,
+    /// The node, if specified.
+    pub node: Option<String>,
+    /// Whether it is a ban rather than a move.
+    pub ban: bool,
+    /// The role to which it is limited.
+    pub role: Option<String>,
+    /// Unix time at which it expires, in seconds.
+    #[serde(rename = "until")]
+    pub until_s: Option<i64>,
+    /// Seconds until it expires.
+    pub remaining_s: Option<i64>,
+    /// The user who created it.
+    pub by: Option<String>,
+    /// Unix time at which it was created, in seconds.
+    #[serde(rename = "since")]
+    pub since_s: Option<i64>,
+}
+
+/// Builds the status report.
+pub fn build(access: &mut dyn Access) -> Result<StatusReport, Failure> {
+    let (cib, cluster) = access.whole()?;
+    let cluster = cluster.as_ref();
+    let moves = wishes(access, &cib);
+    let facts = &facts_of(&cib);
+    let protections = show::protections(&cib, facts);
+    let problems = problems::troubles(&cib, facts, cluster);
+    let this_node = cluster.and_then(|it| it.members.iter().find(|member| member.id == it.me));
+    let version = cib.version();
+    let now_s = clock::wall_s();
+    Ok(StatusReport {
+        cluster: cluster.map(|cluster| cluster.name.clone()),
+        dc: coordinator(&cib, facts, cluster).map(|(name, _)| name),
+        quorate: quorate(&cib, cluster),
+        term: cluster.map(|cluster| cluster.term.0),
+        this_node: this_node.map(|member| member.name.to_string()),
+        cib: format!(
+            "{}.{}.{}",
+            version.admin_epoch, version.epoch, version.num_updates
+        ),
+        time_s: now_s,
+        nodes: facts
+            .nodes
+            .iter()
+            .map(|it| node(it, &protections))
+            .collect(),
+        resources: facts.top.iter().map(|rsc| resource(facts, *rsc)).collect(),
+        failures: facts
+            .failed_ops
+            .iter()
+            .map(|op| failed_operation(facts, op))
+            .collect(),
+        problems: problems.into_iter().map(problem).collect(),
+        voters: cluster.and_then(|cluster| Vec::deserialize(&cluster.more["voters"]).ok()),
+        paths: cluster.map(|cluster| cluster.links.clone()),
+        more: cluster
+            .map(|cluster| cluster.more.clone())
+            .filter(|more| !more.is_null()),
+        moves: moves.iter().map(|it| move_constraint(it, now_s)).collect(),
+        trial: cluster.and_then(|cluster| cluster.trial.clone()),
+    })
+}
+
+fn node(node: &Node, protections: &[show::Protection]) -> NodeStatus {
+    let protection = protections.iter().find(|it| it.node == node.name.as_str());
+    let attributes = node.attributes.iter();
+    NodeStatus {
+        id: node.id.to_string(),
+        name: node.name.to_string(),
+        online: node.online,
+        unclean: node.unclean,
+        pending: node.pending,
+        standby: node.standby,
+        maintenance: node.maintenance,
+        shutdown: node.shutdown,
+        attributes: attributes
+            .filter(|(name, _)| !name.starts_with('#'))
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect(),
+        resources_running: node.running.len() as u64,
+        protection: protection.map(|it| NodeProtection {
+            by: it.by,
+            text: it.text.clone(),
+            proof: it.proof.clone(),
+            proven: it.proof.as_deref().map(LossProof::parse),
+        }),
+    }
+}
+
+fn resource(facts: &Facts, rsc: RscIdx) -> ResourceStatus {
+    let it = &facts.rscs[rsc];
+    ResourceStatus {
+        id: it.id.to_string(),
+        kind: match it.kind {
+            Kind::Primitive => "primitive",
+            Kind::Group(_) => "group",
+            Kind::Clone(_) => "clone",
+            Kind::Bundle(_) => "bundle",
+        },
+        managed: it.flags.managed,
+        failed: it.flags.failed,
+        blocked: it.flags.blocked,
+        maintenance: it.flags.maintenance,
+        target_role: it.target_role.map(|role| role.to_string()),
+        details: resource_details(facts, rsc),
+    }
+}
+
+fn resource_details(facts: &Facts, rsc: RscIdx) -> ResourceDetails {
+    let it = &facts.rscs[rsc];
+    if !it.children.is_empty() {
+        let members = it.children.iter().map(|child| resource(facts, *child));
+        return ResourceDetails::Collective {
+            members: members.collect(),
+        };
+    }
+    let nodes = it.active.iter();
+    ResourceDetails::Primitive {
+        agent: match &it.agent.provider {
+            Some(provider) => format!("{}:{provider}:{}", it.agent.class, it.agent.kind),
+            None => format!("{}:{}", it.agent.class, it.agent.kind),
+        },
+        role: show::shown_role(facts, rsc).to_string(),
+        active: !it.active.is_empty(),
+        nodes: nodes
+            .map(|node| facts.nodes[*node].name.to_string())
+            .collect(),
+        pending: it.pending.as_ref().map(|pending| pending.task.to_string()),
+        orphaned: it.flags.removed,
+        virtual_server: load_balancer::virtual_servers(facts, rsc),
+        vrrp: load_balancer::speakers(facts, rsc),
+    }
+}
+
+fn failed_operation(facts: &Facts, op: &FailedOp) -> FailedOperation {
+    FailedOperation {
+        resource: facts.rscs[op.rsc].id.to_string(),
+        node: facts.nodes[op.node].name.to_string(),
+        operation: op.key.to_string(),
+        rc: op.rc,
+        rc_text: OcfExit(op.rc).text().to_owned(),
+        status: op.status,
+    }
+}
+
+fn problem(problem: problems::Trouble) -> ClusterProblem {
+    ClusterProblem {
+        what: problem.what,
+        why: problem.why,
+        look: problem.look,
+    }
+}
+
+fn move_constraint(wish: &Wish, now_s: i64) -> MoveConstraint {
+    let it = &wish.what;
+    MoveConstraint {
+        id: it.id.clone(),
+        resource: it.rsc.clone(),
+        node: it.node.clone(),
+        ban: it.ban,
+        role: it.role.clone(),
+        until_s: it.until_s,
+        remaining_s: it.until_s.map(|end| (end - now_s).max(0)),
+        by: wish.by.clone(),
+        since_s: wish.since_s,
+    }
+}
+
+/// Returns move and ban constraints as JSON values.
+pub fn move_values(wishes: &[Wish], now_s: i64) -> Vec<Value> {
+    let moves = wishes.iter().map(|wish| move_constraint(wish, now_s));
+    moves.map(|it| show::json_fields::to_json(&it)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::show::json_fields::to_json;
+    use serde_json::json;
+
+    #[test]
+    fn proof_has_a_level_and_an_optional_node() {
+        let proof = |text: &str| to_json(&LossProof::parse(text));
+        assert_eq!(proof("host1"), json!({"level": "fenced", "by": "host1"}));
+        assert_eq!(proof("lease"), json!({"level": "lease", "by": null}));
+    }
+}
