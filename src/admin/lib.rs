@@ -17,6 +17,7 @@ pub mod api_version;
 pub mod bootstrap;
 pub mod change;
 pub mod decode;
+pub mod duration;
 pub mod failure;
 pub mod ops;
 pub mod out;

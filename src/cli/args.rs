@@ -14,8 +14,6 @@ pub use configure::{Configure, Words};
 pub use crmsh::{History, Maintenance, Past, Ra, Secret, Site, Trace};
 pub use lazy::Later;
 pub use migration::{Import, Watch};
-#[doc(hidden)]
-pub use operate::seconds;
 pub use operate::{Apply, Cib, Committing, Doctor, Drill, Undo, Vouching};
 
 /// The crm shell.

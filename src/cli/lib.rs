@@ -7,7 +7,7 @@
 //! `crate::process`.
 
 use systole_admin::{
-    access, analysis, api_version, bootstrap, change, decode, failure, ops, out, reports,
+    access, analysis, api_version, bootstrap, change, decode, duration, failure, ops, out, reports,
     scheduler_inputs, show, terminal, waiting,
 };
 use systole_cluster::{attributes, fencer, raft, rpc};

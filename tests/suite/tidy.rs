@@ -53,11 +53,12 @@ const SIBLINGS: [&str; 7] = [
 ];
 
 /// Layers of the crates `admin` and `cli`, lowest first: a file imports its own layer and those below it.
-const CLI: [&str; 29] = [
+const CLI: [&str; 30] = [
     "out",
     "terminal",
     "failure",
     "decode",
+    "duration",
     "waiting",
     "schemas",
     "api_version",

@@ -2,6 +2,8 @@
 
 use clap::{Args, Subcommand};
 
+use crate::duration::parse_seconds;
+
 /// Options for committing a change.
 #[derive(Debug, Clone, Default, Args)]
 #[expect(
@@ -23,7 +25,7 @@ pub struct Committing {
     pub safe: bool,
     /// Roll the change back after this time (5m, 90s, ...) unless crm configure confirm is run
     /// first
-    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    #[arg(long, value_name = "TIME", value_parser = parse_seconds)]
     pub confirm_within: Option<u64>,
     /// Print the planned actions as JSON
     #[arg(long)]
@@ -42,22 +44,6 @@ pub struct Vouching {
     /// Only show the planned actions
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-}
-
-/// Parses a duration of at least one second, with a unit or in ISO 8601 format.
-#[doc(hidden)]
-pub fn seconds(text: &str) -> Result<u64, String> {
-    let iso = crate::terms::Duration::parse(text).map(|it| it.approximate_seconds());
-    let plain = || {
-        let ms = crate::terms::span::parse_ms(text).ok()?;
-        i64::try_from(ms / 1000).ok()
-    };
-    let seconds = iso.or_else(plain).filter(|seconds| *seconds > 0);
-    seconds
-        .and_then(|seconds| u64::try_from(seconds).ok())
-        .ok_or_else(|| {
-            format!("{text:?} is not a valid duration: use for example 90s, 5m, 2h or PT1H")
-        })
 }
 
 /// `crm undo`.

@@ -151,7 +151,7 @@ fn aim(shell: &mut Shell, cib: &Cib, words: &[String], prefer: bool) -> Result<A
                 Failure::usage("the time after `for` is missing").cure("for example: for 30m")
             })?;
             aim.until = Some(end_after(
-                crate::args::seconds(time).map_err(Failure::usage)?,
+                crate::duration::parse_seconds(time).map_err(Failure::usage)?,
             ));
         } else if let Some(duration) = Duration::parse(word).filter(|_| word.starts_with('P')) {
             let end = DateTime::from_epoch(clock::wall_s()).plus(&duration);

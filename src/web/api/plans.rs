@@ -16,9 +16,9 @@ use systole_admin::change::{
     Change, Committed, How, Interrupted, Language, Lasting, Mark, NodeDeed, Plan, RscDeed, Terms,
     commit, end_trial, plan,
 };
+use systole_admin::duration::parse_seconds;
 use systole_admin::failure::Failure;
 use systole_admin::ops::config_history::entry;
-use systole_cli::args::seconds;
 
 /// The desired configuration.
 #[derive(Debug, Deserialize)]
@@ -336,7 +336,7 @@ pub(super) fn place(ask: &mut Ask) -> Result<Answer, Problem> {
     let lasting = match sent.r#for.as_deref() {
         None => Lasting::Usual,
         Some("forever") => Lasting::Forever,
-        Some(time) => Lasting::Seconds(seconds(time).map_err(Failure::usage)?),
+        Some(time) => Lasting::Seconds(parse_seconds(time).map_err(Failure::usage)?),
     };
     let deed = match sent.ban {
         true => RscDeed::Ban { node, lasting },
