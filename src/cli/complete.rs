@@ -20,7 +20,7 @@ use crate::{
     xml::{self, Element, Limits},
 };
 
-use super::{args::Line, out::visible, shell::Shell, show::daemon::parameters, tools};
+use super::{args::Line, out::visible, shell::Shell, show::daemon::parameters};
 
 mod candidate;
 mod text;
@@ -313,7 +313,7 @@ fn described(parameters: impl Iterator<Item = Element>) -> Vec<Candidate> {
 
 /// Returns the resource meta attributes.
 fn metas() -> Vec<Candidate> {
-    described(tools::resource::meta_attributes())
+    described(crate::show::resource_options::meta_attributes())
 }
 
 /// Returns the attributes of an operation.

@@ -26,6 +26,8 @@ mod paths;
 mod protection;
 #[doc(hidden)]
 pub mod quorum;
+#[doc(hidden)]
+pub mod resource_options;
 mod resources;
 mod sections;
 #[doc(hidden)]

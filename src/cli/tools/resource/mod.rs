@@ -16,8 +16,6 @@ mod params;
 mod query;
 mod why;
 
-pub(crate) use metadata::meta_attributes;
-
 use crate::{
     failure::Failure,
     ops::{
