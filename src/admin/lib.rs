@@ -16,6 +16,7 @@ pub mod analysis;
 pub mod api_version;
 pub mod bootstrap;
 pub mod change;
+pub mod completion;
 pub mod decode;
 pub mod duration;
 pub mod failure;

@@ -7,8 +7,8 @@
 //! `crate::process`.
 
 use systole_admin::{
-    access, analysis, api_version, bootstrap, change, decode, duration, failure, ops, out, reports,
-    scheduler_inputs, show, terminal, waiting,
+    access, analysis, api_version, bootstrap, change, completion, decode, duration, failure, ops,
+    out, reports, scheduler_inputs, show, terminal, waiting,
 };
 use systole_cluster::{attributes, fencer, raft, rpc};
 use systole_core::{cib, graph, language, policy, simulate, terms, xml};
@@ -16,7 +16,7 @@ use systole_host::{balance, blocks, clock, process};
 
 pub mod args;
 pub mod cmd;
-pub mod complete;
+mod complete;
 pub mod completions;
 pub mod dispatch;
 pub mod entry;

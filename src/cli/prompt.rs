@@ -17,7 +17,8 @@ use crate::{
 use super::{
     args::{Committing, Level, Line},
     cmd::configure,
-    complete::{Names, Words, names},
+    complete::{Words, names},
+    completion::Names,
     decode,
     failure::Failure,
     shell::Shell,

@@ -53,7 +53,7 @@ const SIBLINGS: [&str; 7] = [
 ];
 
 /// Layers of the crates `admin` and `cli`, lowest first: a file imports its own layer and those below it.
-const CLI: [&str; 30] = [
+const CLI: [&str; 31] = [
     "out",
     "terminal",
     "failure",
@@ -70,6 +70,7 @@ const CLI: [&str; 30] = [
     "analysis",
     "change",
     "reports",
+    "completion",
     "import",
     "watch",
     "args",

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::problem::Problem;
 use super::request::{Answer, Ask};
 use systole_admin::access::Access as _;
-use systole_cli::complete::{Candidate, Offer, in_text};
+use systole_admin::completion::{Candidate, Offer, in_text};
 
 /// A configuration text and a cursor position in it.
 #[derive(Debug, Deserialize)]

@@ -24,12 +24,12 @@ pub struct Candidate {
 
 impl Candidate {
     /// Creates a candidate without a description.
-    pub(super) fn bare(text: impl Into<String>) -> Self {
+    pub fn bare(text: impl Into<String>) -> Self {
         Self::with(text, "")
     }
 
     /// Creates a candidate with a description.
-    pub(super) fn with(text: impl Into<String>, help: &str) -> Self {
+    pub fn with(text: impl Into<String>, help: &str) -> Self {
         Self {
             text: text.into(),
             help: help.to_owned(),

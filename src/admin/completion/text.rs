@@ -6,7 +6,50 @@ use crate::{
     language::{KEYWORDS, statements},
 };
 
-use super::{Candidate, EVERYWHERE, Names, Words, names_in};
+use super::{Candidate, Names, arguments, matching, names_in};
+
+/// The statements and their descriptions. A test of the CLI compares them with its help.
+const STATEMENTS: [(&str, &str); 21] = [
+    ("primitive", "Add a resource"),
+    ("rsc_template", "Add a template for primitives"),
+    ("group", "Add a group: members start in order, on one node"),
+    ("clone", "Add a clone: a resource on several nodes"),
+    ("ms", "Add a promotable clone, in crmsh's older form"),
+    ("bundle", "Add a bundle: a container on several nodes"),
+    (
+        "location",
+        "Add a location constraint: where a resource may, must or must not run",
+    ),
+    (
+        "colocation",
+        "Add a colocation constraint: which resources run together or apart",
+    ),
+    (
+        "order",
+        "Add an ordering constraint: which resource starts first",
+    ),
+    ("rsc_ticket", "Make resources depend on a ticket"),
+    ("property", "Set or delete cluster options"),
+    ("rsc_defaults", "Set or delete resource defaults"),
+    ("op_defaults", "Set or delete operation defaults"),
+    ("node", "Add a node or set its attributes"),
+    (
+        "fencing_topology",
+        "Define which devices fence each node, and in which order",
+    ),
+    ("tag", "Add a tag: a named set of objects"),
+    (
+        "role",
+        "Define an ACL role: what its users may read and write",
+    ),
+    ("acl_target", "Assign roles to a user"),
+    ("acl_group", "Assign roles to a group of users"),
+    (
+        "alert",
+        "Add an alert: a program that the cluster runs on events",
+    ),
+    ("xml", "Add or replace an object given as XML"),
+];
 
 /// The completions at a position in a text.
 #[derive(Debug, PartialEq, Eq)]
@@ -42,12 +85,21 @@ pub fn in_text(cib: &Cib, text: &str, at: usize) -> Offer {
         .collect();
     let mut names = names_in(cib);
     names.learn(text, at);
-    let mut words = Words::new(Some("configure"), names).fitting(&before, begun);
-    if before.is_empty() {
-        let is_statement = |word: &Candidate| KEYWORDS.contains(&word.text.as_str());
-        words.retain(|word| is_statement(word) && !EVERYWHERE.contains(&word.text.as_str()));
+    let candidates = match before.as_slice() {
+        [] => STATEMENTS
+            .map(|(keyword, help)| Candidate::with(keyword, help))
+            .into(),
+        ["master", given @ ..] => arguments(&names, "ms", given, begun),
+        ["collocation", given @ ..] => arguments(&names, "colocation", given, begun),
+        [keyword, given @ ..] if KEYWORDS.contains(keyword) => {
+            arguments(&names, keyword, given, begun)
+        }
+        _ => return nothing,
+    };
+    Offer {
+        from,
+        words: matching(candidates, begun),
     }
-    Offer { from, words }
 }
 
 /// Returns the start offset of the last statement; a backslash joins lines.

@@ -1,0 +1,267 @@
+//! Candidates for the arguments of a statement or command.
+
+use super::Candidate;
+use crate::{
+    cib::{
+        Cib,
+        config::{device, options::OPTIONS},
+    },
+    ops::agents,
+    out::visible,
+    show::{daemon::parameters, resource_options::meta_attributes},
+    terms::Standard,
+    xml::{self, Element, Limits},
+};
+
+/// Keywords that start a section of a resource definition.
+const PARTS: [&str; 4] = ["params", "meta", "op", "utilization"];
+/// Help texts for `PARTS`.
+const OF_PARTS: [&str; 4] = [
+    "parameters passed to the agent",
+    "how the cluster manages the resource",
+    "an operation, with its interval and timeout",
+    "node capacity that the resource requires",
+];
+/// Resource operations and their help texts.
+const OPERATIONS: [(&str, &str); 6] = [
+    ("monitor", "check whether the resource is running"),
+    ("start", "start the resource"),
+    ("stop", "stop the resource"),
+    ("promote", "promote the instance"),
+    ("demote", "demote the instance"),
+    ("notify", "notify the instance about its peers"),
+];
+
+/// Ids and names that can be completed.
+#[derive(Debug, Default)]
+pub struct Names {
+    /// Resources, nodes, constraints and tags.
+    pub all: Vec<String>,
+    /// Node names.
+    pub nodes: Vec<String>,
+    /// Resource ids.
+    pub resources: Vec<String>,
+}
+
+/// Returns the names of the configured objects.
+pub fn names_in(cib: &Cib) -> Names {
+    let of = |sections: &[&str]| named(cib.configuration(), sections);
+    Names {
+        all: of(&["resources", "nodes", "constraints", "tags"]),
+        nodes: of(&["nodes"]),
+        resources: of(&["resources"]),
+    }
+}
+
+fn named(configuration: Option<&Element>, sections: &[&str]) -> Vec<String> {
+    let configuration = configuration.into_iter().flat_map(Element::children);
+    let mut found: Vec<String> = configuration
+        .filter(|section| sections.contains(&section.tag()))
+        .flat_map(Element::descendants)
+        .filter(|element| {
+            matches!(
+                element.tag(),
+                "primitive" | "group" | "clone" | "master" | "bundle" | "template" | "node" | "tag"
+            ) || element.tag().starts_with("rsc_")
+        })
+        .filter_map(|element| element.get("uname").or_else(|| element.id()))
+        // Skip names with control characters: they cannot be typed, and a terminal would interpret
+        // them.
+        .filter(|name| visible(name) == *name)
+        .map(str::to_owned)
+        .collect();
+    found.sort();
+    found.dedup();
+    found
+}
+
+/// Returns the candidates for the argument of `command` that follows `given`.
+pub fn arguments(names: &Names, command: &str, given: &[&str], prefix: &str) -> Vec<Candidate> {
+    of_place_in(command, given, prefix).unwrap_or_else(|| bare(&names.all))
+}
+
+/// Keeps the candidates that start with `prefix`. After `name=`, returns that parameter's values.
+pub fn matching(mut candidates: Vec<Candidate>, prefix: &str) -> Vec<Candidate> {
+    if let Some((name, _)) = prefix.split_once('=') {
+        let is_named = |word: &&Candidate| word.text.strip_suffix('=') == Some(name);
+        candidates = candidates
+            .iter()
+            .filter(is_named)
+            .flat_map(Candidate::chosen)
+            .collect();
+    }
+    candidates.retain(|word| word.text.starts_with(prefix));
+    candidates
+}
+
+/// Converts names to candidates without a description.
+pub fn bare(names: &[String]) -> Vec<Candidate> {
+    names.iter().map(Candidate::bare).collect()
+}
+
+/// Returns candidates for a position in a statement; `None` where configured names apply.
+fn of_place_in(statement: &str, given: &[&str], begun: &str) -> Option<Vec<Candidate>> {
+    let parts = || {
+        let parts = PARTS.iter().zip(OF_PARTS);
+        parts.map(|(part, help)| Candidate::with(*part, help))
+    };
+    match statement {
+        "property" => Some(described(parameters(OPTIONS))),
+        "get_property" => {
+            let mut found = described(parameters(OPTIONS));
+            for word in &mut found {
+                word.text.truncate(word.text.len() - 1);
+            }
+            Some(found)
+        }
+        "rsc_defaults" => Some(metas()),
+        "op_defaults" => Some(of_operations()),
+        "primitive" | "rsc_template" => match given {
+            [] => Some(Vec::new()),
+            [_] => Some(agents(begun)),
+            [_, agent, rest @ ..] => {
+                let mut found = match rest.iter().rev().find(|word| PARTS.contains(word)) {
+                    Some(&"params") => params(agent),
+                    Some(&"meta") => metas(),
+                    Some(&"op") if rest.last() == Some(&"op") => {
+                        let operations = OPERATIONS.iter();
+                        let words = operations.map(|(name, help)| Candidate::with(*name, help));
+                        return Some(words.collect());
+                    }
+                    Some(&"op") => of_operations(),
+                    _ => Vec::new(),
+                };
+                let is_given = |word: &Candidate| {
+                    word.text.ends_with('=') && rest.iter().any(|it| it.starts_with(&word.text))
+                };
+                found.retain(|word| rest.contains(&"op") || !is_given(word));
+                found.extend(parts());
+                Some(found)
+            }
+        },
+        "group" | "clone" | "ms" => match given.iter().rev().find(|word| PARTS.contains(word)) {
+            Some(&"meta") => Some(metas()),
+            _ => None,
+        },
+        "info" | "validate" | "list" => Some(agents(begun)),
+        _ => None,
+    }
+}
+
+/// Completes the agent class first, then full agent names.
+fn agents(begun: &str) -> Vec<Candidate> {
+    let of = |class: &str, provider: Option<&str>| -> Vec<Candidate> {
+        let kind = match provider {
+            Some(provider) => format!("{class}:{provider}"),
+            None => class.to_owned(),
+        };
+        let types = agents::of(class, provider).unwrap_or_default();
+        let names = types.into_iter().map(|it| format!("{kind}:{it}"));
+        names.map(Candidate::bare).collect()
+    };
+    match begun.split(':').collect::<Vec<_>>().as_slice() {
+        ["ocf", provider, _] => of("ocf", Some(provider)),
+        ["ocf", _] => {
+            let providers = agents::ocf_providers();
+            let names = providers.iter().map(|it| format!("ocf:{it}:"));
+            names.map(Candidate::bare).collect()
+        }
+        [class @ ("stonith" | "systemd" | "lsb" | "service"), _] => of(class, None),
+        _ => [
+            ("ocf:", "OCF resource agents"),
+            ("stonith:", "fence agents"),
+            ("systemd:", "systemd units"),
+            ("lsb:", "init scripts"),
+        ]
+        .map(|(class, help)| Candidate::with(class, help))
+        .into(),
+    }
+}
+
+/// Returns the parameters of an agent.
+fn params(agent: &str) -> Vec<Candidate> {
+    let standard = Standard::of(agent.split(':').next().unwrap_or_default());
+    // Init scripts and units take no parameters, and init scripts may do anything when asked for
+    // metadata.
+    if !matches!(standard, Standard::Ocf | Standard::Stonith) {
+        return Vec::new();
+    }
+    // Completion ignores errors.
+    let text = agents::metadata(agent).map(|(_, text)| text);
+    let root = xml::parse(text.unwrap_or_default().as_bytes(), &Limits::METADATA);
+    let root = root.ok();
+    let own = root.iter().filter_map(|root| root.child("parameters"));
+    let own = own.flat_map(|it| it.children_named("parameter"));
+    let mut found = described(own.cloned());
+    if standard == Standard::Stonith {
+        let mut of_all = described(parameters(device::PARAMETERS));
+        of_all.retain(|word| found.iter().all(|it| it.text != word.text));
+        found.extend(of_all);
+    }
+    found
+}
+
+/// Converts metadata parameters to candidates.
+fn described(parameters: impl Iterator<Item = Element>) -> Vec<Candidate> {
+    parameters
+        .filter_map(|it| Candidate::of_parameter(&it))
+        .collect()
+}
+
+/// Returns the resource meta attributes.
+fn metas() -> Vec<Candidate> {
+    described(meta_attributes())
+}
+
+/// Returns the attributes of an operation.
+fn of_operations() -> Vec<Candidate> {
+    let word = |name: &str, help: &str, default: Option<&str>, unit, values: &[&str]| Candidate {
+        text: format!("{name}="),
+        help: help.to_owned(),
+        default: default.map(str::to_owned),
+        unit,
+        values: values.iter().map(ToString::to_string).collect(),
+        required: false,
+    };
+    let on_fail = [
+        "ignore", "block", "demote", "stop", "restart", "fence", "standby",
+    ];
+    let roles = ["Started", "Stopped", "Promoted", "Unpromoted"];
+    vec![
+        word(
+            "interval",
+            "how often the operation runs; 0 means once",
+            Some("0s"),
+            Some("s"),
+            &[],
+        ),
+        word(
+            "timeout",
+            "maximum duration of the operation",
+            Some("20s"),
+            Some("s"),
+            &[],
+        ),
+        word(
+            "on-fail",
+            "recovery action if the operation fails",
+            Some("restart"),
+            None,
+            &on_fail,
+        ),
+        word(
+            "role",
+            "run the operation only in this role",
+            None,
+            None,
+            &roles,
+        ),
+        word(
+            "enabled",
+            "whether the operation is enabled",
+            Some("true"),
+            None,
+            &["true", "false"],
+        ),
+    ]
+}

@@ -1,0 +1,14 @@
+//! Completion of crm shell syntax: configured object names, agents and their parameters, and
+//! cluster options.
+//!
+//! Inputs: a CIB and the words typed so far.
+//! Outputs: candidates with their descriptions.
+//! Side effects: lists the installed agents, and runs one to get its metadata.
+
+mod arguments;
+mod candidate;
+mod text;
+
+pub use arguments::{Names, arguments, bare, matching, names_in};
+pub use candidate::Candidate;
+pub use text::{Offer, in_text};
