@@ -173,13 +173,13 @@ fn unplug(host: &str) -> io::Result<()> {
 }
 
 const METADATA: &str = r#"<?xml version="1.0"?>
-<resource-agent name="fence_netns" shortdesc="Power switch of a laboratory of network namespaces">
+<resource-agent name="fence_netns" shortdesc="Power switch for a test cluster in network namespaces">
   <longdesc>Cuts the power of a host of `systole demo` or of the end-to-end tests: its cable is unplugged and all its processes are killed.</longdesc>
   <vendor-url/>
   <parameters>
     <parameter name="action" unique="0" required="1"><content type="string" default="off"/><shortdesc lang="en">Fencing action</shortdesc></parameter>
     <parameter name="plug" unique="0" required="1"><content type="string"/><shortdesc lang="en">Host to act on</shortdesc></parameter>
-    <parameter name="dir" unique="0" required="0"><content type="string" default="/run/systole-lab"/><shortdesc lang="en">Directory of the laboratory</shortdesc></parameter>
+    <parameter name="dir" unique="0" required="0"><content type="string" default="/run/systole-lab"/><shortdesc lang="en">Directory of the test cluster</shortdesc></parameter>
   </parameters>
   <actions>
     <action name="on" automatic="0"/>

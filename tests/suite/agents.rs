@@ -182,7 +182,7 @@ async fn own_dummy() {
         .act("ocf:systole:Dummy", "start", &[("fail", "start")])
         .await;
     assert_eq!(outcome.rc.0, 1);
-    let reason = "action 'start' fails because parameter fail says so";
+    let reason = "action 'start' failed as requested by parameter fail";
     assert_eq!(outcome.reason.as_deref(), Some(reason));
     lab.expect("ocf:systole:Dummy", "promote", &[], 3).await;
 }
@@ -224,7 +224,7 @@ async fn own_process() {
     let outcome = lab.act(agent, "start", &[("command", "/bin/false")]).await;
     let reason = outcome.reason.unwrap_or_default();
     assert!(
-        outcome.rc.0 == 1 && reason.starts_with("'/bin/false' ended with 1"),
+        outcome.rc.0 == 1 && reason.starts_with("'/bin/false' exited with status 1"),
         "{reason}"
     );
     lab.expect(agent, "start", &[("command", "sleep")], 6).await;
@@ -325,7 +325,7 @@ async fn own_portcheck() {
         outcome
             .reason
             .expect("it says why")
-            .contains("2 checks in a row")
+            .contains("2 consecutive checks failed")
     );
     lab.expect(agent, "stop", &params, 0).await;
     lab.expect(agent, "start", &[("port", "x")], 6).await;

@@ -12,14 +12,14 @@ use crate::terms::span;
 
 /// Metadata of the agent.
 const METADATA: &str = r#"<?xml version="1.0"?>
-<resource-agent name="fence_sbd" shortdesc="Fencing by orders on shared disks">
-  <longdesc>Writes an order into the slot of a node on one or three shared disks, and waits until it is certainly carried out. The node obeys its slot when its systole.toml has a [watchdog] and names the same disks: [sbd] devices = ["..."]. `systole sbd -d DISK create` prepares a disk.</longdesc>
+<resource-agent name="fence_sbd" shortdesc="Poison-pill fencing through shared disks (SBD)">
+  <longdesc>Writes a poison pill to a node's slot on one or three shared disks, and waits until it is guaranteed to have taken effect. The node watches its slot if its systole.toml has a [watchdog] section and lists the same disks: [sbd] devices = ["..."]. Initialize a disk with `systole sbd -d DISK create`.</longdesc>
   <vendor-url/>
   <parameters>
     <parameter name="action" required="1"><getopt mixed="-o, --action=[action]"/><content type="string" default="reboot"/><shortdesc lang="en">Fencing action</shortdesc></parameter>
-    <parameter name="devices" required="1"><getopt mixed="--devices=[device_a,device_b]"/><content type="string"/><shortdesc lang="en">The shared disks, with commas between them</shortdesc></parameter>
-    <parameter name="plug" required="1" obsoletes="port"><getopt mixed="-n, --plug=[id]"/><content type="string"/><shortdesc lang="en">The node whose slot it is</shortdesc></parameter>
-    <parameter name="port" required="1" deprecated="1"><getopt mixed="-n, --plug=[id]"/><content type="string"/><shortdesc lang="en">The node whose slot it is</shortdesc></parameter>
+    <parameter name="devices" required="1"><getopt mixed="--devices=[device_a,device_b]"/><content type="string"/><shortdesc lang="en">Comma-separated list of shared disks</shortdesc></parameter>
+    <parameter name="plug" required="1" obsoletes="port"><getopt mixed="-n, --plug=[id]"/><content type="string"/><shortdesc lang="en">Name of the target node's slot</shortdesc></parameter>
+    <parameter name="port" required="1" deprecated="1"><getopt mixed="-n, --plug=[id]"/><content type="string"/><shortdesc lang="en">Name of the target node's slot</shortdesc></parameter>
     <parameter name="delay"><getopt mixed="--delay=[seconds]"/><content type="second" default="0"/><shortdesc lang="en">Seconds to wait before off or reboot</shortdesc></parameter>
   </parameters>
   <actions>

@@ -103,7 +103,7 @@ impl About {
         let mut xml = format!(
             r#"<?xml version="1.0"?>
 <!DOCTYPE resource-agent SYSTEM "ra-api-1.dtd" [
-  <!-- OCF 1.1 knows more than that DTD. -->
+  <!-- OCF 1.1 extends this DTD. -->
   <!ATTLIST parameter reloadable CDATA #IMPLIED unique-group CDATA #IMPLIED>
   <!ATTLIST action name CDATA #REQUIRED>
 ]>

@@ -28,7 +28,7 @@ pub(super) fn agents(s: &mut Session<'_>) {
     );
     s.step(
         "stonith list fence_h",
-        prints(&["fence_hook - Fencing by a program of yours"]),
+        prints(&["fence_hook - Fencing through a custom program"]),
     );
     s.step(
         "stonith describe fence_hook",

@@ -189,7 +189,7 @@ async fn fifo_gets_a_line_for_each_state_change() {
     .await;
     assert_eq!(ended.how, How::Exited(1));
     assert!(
-        ended.stderr.text().contains("is no named pipe"),
+        ended.stderr.text().contains("is not a named pipe"),
         "{ended:?}"
     );
 }

@@ -2,26 +2,26 @@
 <resource-agent name="remote" version="1.0">
   <version>1.1</version>
   <longdesc lang="en">
-The connection to a remote node: a machine that is no member of the cluster and runs `systole remote`. The resource has
-the name that the remote node has, and while it is started, resources can run there. It is carried out by the cluster
-itself, not by a program.
+Connection to a remote node: a machine that runs `systole remote` and is not a cluster member. The resource name is
+the name of the remote node, which can run resources while the connection is started. This agent is built into the
+daemon.
   </longdesc>
   <shortdesc lang="en">Connection to a remote node</shortdesc>
   <parameters>
     <parameter name="server" unique="1" reloadable="0">
-      <longdesc lang="en">Name or address of the machine; the name of the resource if not given.</longdesc>
-      <shortdesc lang="en">Where the remote node listens</shortdesc>
+      <longdesc lang="en">Host name or address of the remote node. Defaults to the resource name.</longdesc>
+      <shortdesc lang="en">Address of the remote node</shortdesc>
       <content type="string"/>
     </parameter>
     <parameter name="port" unique="1" reloadable="0">
-      <longdesc lang="en">TCP port at which the remote node listens.</longdesc>
+      <longdesc lang="en">TCP port on which the remote node listens.</longdesc>
       <shortdesc lang="en">Port of the remote node</shortdesc>
       <content type="integer" default="3121"/>
     </parameter>
     <parameter name="reconnect_interval" unique="0" reloadable="1">
-      <longdesc lang="en">After a lost connection that could not be made again, how long to wait before it is tried anew. Without it,
-what failed stays so until it is cleaned up.</longdesc>
-      <shortdesc lang="en">Pause before a new attempt</shortdesc>
+      <longdesc lang="en">How long to wait before retrying after the connection was lost and reconnecting failed. If unset,
+the failure remains until it is cleaned up.</longdesc>
+      <shortdesc lang="en">Reconnect interval</shortdesc>
       <content type="time" default="0"/>
     </parameter>
   </parameters>
