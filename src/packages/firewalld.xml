@@ -1,7 +1,7 @@
 <?xml version="1.0" encoding="utf-8"?>
 <service>
   <short>Systole</short>
-  <description>What the nodes of a Systole cluster say to each other: replication and orders (5405), leases (5406), and remote nodes (3121).</description>
+  <description>Traffic between the nodes of a Systole cluster: replication and commands (5405), leases (5406), and remote nodes (3121).</description>
   <port protocol="tcp" port="5405-5406"/>
   <port protocol="udp" port="5406"/>
   <port protocol="tcp" port="3121"/>

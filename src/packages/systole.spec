@@ -1,29 +1,31 @@
 Name: systole
 Version: %{systole_version}
 Release: 1
-Summary: Services with their virtual IP survive the loss of any machine
+Summary: High-availability cluster resource manager
 License: MIT OR Apache-2.0
 Group: System Environment/Daemons
 AutoReqProv: no
 
-# The program was built and stripped before.
+# The binary is already built and stripped.
 %global __os_install_post %{nil}
 %global debug_package %{nil}
 
 %description
-A cluster resource manager. It starts, watches and moves services on two, three or thirty machines, fences what it must, and is
-configured in the words of Pacemaker and crmsh. Nothing starts before "systole init" or "systole join".
+Systole keeps services and their virtual IP addresses running when a node
+fails. It starts, monitors and moves services on two, three or thirty nodes,
+fences failed nodes, and uses the configuration syntax of Pacemaker and crmsh.
+Nothing starts until you run "systole init" or "systole join".
 
 %package pacemaker-tools
-Summary: Systole under the names of Pacemaker's tools
+Summary: Pacemaker-compatible command-line tools for Systole
 Requires: systole >= %{systole_version}
 Provides: pacemaker = 3.0.2, pacemaker-cli = 3.0.2, pacemaker-schemas = 3.0.2, corosync = 3.1.7
 Conflicts: pacemaker-cli, pacemaker-schemas, pacemaker-remote, corosync
 AutoReqProv: no
 
 %description pacemaker-tools
-Links such as crm_mon, cibadmin and crm_resource, for scripts, agents and shells that call them: crmsh and pcs work with a Systole
-cluster then.
+Provides crm_mon, cibadmin, crm_resource and other tools as links to systole,
+so that scripts, resource agents, crmsh and pcs work with a Systole cluster.
 
 %install
 cp -a %{systole_root}/. %{buildroot}
