@@ -23,7 +23,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// What others rely on in `proto/`, one thing on a line, for the test that holds us to it (`tests/suite/proto.rs`).
+/// Lists the fields, enum values and methods in `proto/`, one per line, for the compatibility test
+/// (`tests/suite/proto.rs`).
 fn fields(descriptors: &FileDescriptorSet) -> String {
     let mut lines = Vec::new();
     for file in &descriptors.file {
@@ -88,9 +89,9 @@ fn values(inside: &str, words: &EnumDescriptorProto, lines: &mut Vec<String>) {
     }
 }
 
-/// Agents call tools hundreds of times a minute, and half of such a call was the loader relocating 56,000 addresses of a
-/// position-independent program. At a fixed address there are none. Libraries, heap and stacks stay at random places; who
-/// wants the program itself there, too, builds with `SYSTOLE_PIE=1`.
+/// Links the binary at a fixed address. Agents call tools hundreds of times a minute, and a
+/// position-independent executable spends half of each call on 56,000 relocations. Libraries, heap
+/// and stacks are still randomized; build with `SYSTOLE_PIE=1` to randomize the binary too.
 fn link() {
     println!("cargo:rerun-if-env-changed=SYSTOLE_PIE");
     let target = |what: &str| env::var(format!("CARGO_CFG_TARGET_{what}")).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Any bytes as a CIB: read, held against the schema, upgraded, planned for, and written again.
+//! Arbitrary bytes as a CIB: parsed, validated, upgraded, scheduled and serialized again.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -12,10 +12,10 @@ fuzz_target!(|bytes: &[u8]| {
         return;
     };
     let text = write::compact(&root);
-    let again = xml::parse(&text, &Limits::default()).expect("what was written can be read");
-    assert_eq!(root, again, "nothing is lost when it is written");
+    let again = xml::parse(&text, &Limits::default()).expect("serialized XML parses");
+    assert_eq!(root, again, "serialization is lossless");
     let faults = schema::check(&Cib::new(root.clone()));
-    // The door refuses faulty configurations; the policy must survive them all the same.
+    // Admission checks reject invalid configurations, but the policy engine must still survive them.
     let latest = upgrade::latest(&root).unwrap_or(root);
     let outcome = policy::schedule(&latest, &Input::at(1_717_600_000));
     if faults.is_empty() {

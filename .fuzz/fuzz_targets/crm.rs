@@ -1,5 +1,5 @@
-//! The crm shell's language: any text is understood or refused with a place in it; what is understood can be printed, and
-//! the print says the same.
+//! crm shell syntax: any text either parses or is rejected with a position. Parsed text can be
+//! printed, and the output round-trips.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -19,7 +19,7 @@ fuzz_target!(|source: &str| {
     let Some(first) = document(source) else { return };
     let printed = first.show(|_, _| true);
     let Some(second) = document(&printed) else {
-        panic!("what was printed is not understood:\n{printed}");
+        panic!("the printed configuration does not parse:\n{printed}");
     };
-    assert_eq!(second.show(|_, _| true), printed, "printed twice the same");
+    assert_eq!(second.show(|_, _| true), printed, "printing is stable");
 });

@@ -1,5 +1,5 @@
-//! What strangers send to the page: hosts, cookies, tokens and forms. Nothing of it is taken for a ticket that no cluster sealed, and
-//! nobody is sent elsewhere.
+//! Unauthenticated input to the web UI: host names, cookies, tokens and forms. No forged access
+//! token is accepted, and no redirect leaves the site.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -14,7 +14,7 @@ fuzz_target!(|text: &str| {
     }
     let shown = words::cookie(text, "__Host-systole").or_else(|| words::bearer(text));
     for shown in shown.into_iter().chain([text]) {
-        assert!(Sealer::new("kept").open(shown).is_none(), "nobody sealed this");
+        assert!(Sealer::new("kept").open(shown).is_none(), "accepted a forged token");
     }
     if let Some(code) = words::field(text, "code") {
         let _ = Notes::digest(&code);

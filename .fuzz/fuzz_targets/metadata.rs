@@ -1,4 +1,4 @@
-//! What agents print when they are asked for metadata.
+//! Agent output: metadata and exit reasons.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,5 +1,5 @@
-//! Patches: any document as a patch is refused or applied without harm; the difference of two documents leads from one
-//! to the other.
+//! Patches: any document used as a patch is rejected or applied safely, and the diff of two
+//! documents transforms one into the other.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -13,8 +13,8 @@ const OLD: &str = r#"<cib epoch="3" num_updates="1" admin_epoch="0"><configurati
 
 fn lead(old: &Element, new: &Element) {
     let patch = diff_in_order(old, new);
-    let read = Patch::from_element(&patch.to_element()).expect("our own patch can be read");
-    // Documents without ids may have no path to what changed; a patch that is refused does no harm.
+    let read = Patch::from_element(&patch.to_element()).expect("a generated patch parses");
+    // Documents without ids may have no path to what changed; a rejected patch is harmless.
     if let Ok(result) = read.apply(old) {
         let _ = read.check_digest(&result);
     }
@@ -28,7 +28,7 @@ fuzz_target!(|bytes: &[u8]| {
     let old = xml::parse(OLD, &Limits::default()).expect("the document is well-formed");
     if let Ok(patch) = Patch::from_element(&given) {
         let _ = patch.apply(&old);
-        let again = Patch::from_element(&patch.to_element()).expect("what was written can be read");
+        let again = Patch::from_element(&patch.to_element()).expect("a serialized patch parses");
         assert_eq!(again.to_element(), patch.to_element());
     }
     lead(&old, &given);

@@ -1,4 +1,4 @@
-//! Scores: what is read is written the same, and sums stay within bounds in either order.
+//! Scores: parsing and printing round-trip, and addition is commutative and stays within bounds.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! XPath expressions from clients: read, and tried on a small CIB.
+//! XPath expressions from clients: parsed, and evaluated on a small CIB.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -11,7 +11,7 @@ fuzz_target!(|text: &str| {
     let Ok(path) = XPath::parse(text) else { return };
     let root = xml::parse(DOCUMENT, &Limits::default()).expect("the document is well-formed");
     if let Ok(all) = path.select(&root) {
-        let first = path.first(&root).expect("what selects all selects one");
+        let first = path.first(&root).expect("`first` succeeds if `select` does");
         assert_eq!(first.is_some(), !all.is_empty());
     }
 });
