@@ -224,7 +224,10 @@ async fn spawn_patiently(spec: &Spec) -> io::Result<Child> {
 }
 
 fn spawn(spec: &Spec) -> io::Result<Child> {
-    #[expect(clippy::disallowed_methods, reason = "this is the only spawn")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "only this module spawns processes"
+    )]
     let mut command = tokio::process::Command::new(&spec.program);
     command
         .args(&spec.args)

@@ -596,7 +596,10 @@ impl Machine {
             mine.then(|| rsc.running.take().map(|running| (id.clone(), running)))?
         });
         let Some((id, running)) = found else { return };
-        let rsc = self.resources.get_mut(&id).expect("found a moment ago");
+        let rsc = self
+            .resources
+            .get_mut(&id)
+            .expect("the entry was just looked up");
         let Op { order, call_id, .. } = running.op;
         if running.dropped {
             if rsc.is_idle() && rsc.memory == Memory::default() {

@@ -813,7 +813,7 @@ fn failed_text(job: &Job, code: i32, output: &str) -> String {
         format!(": {said}")
     };
     format!(
-        "device '{}' ended '{}' with {code}{said}",
+        "device '{}' failed action '{}' with exit status {code}{said}",
         job.device, job.action
     )
 }

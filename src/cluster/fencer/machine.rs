@@ -455,7 +455,7 @@ impl Machine {
         for op in ended {
             let record = op.record(now);
             self.publish(record.clone(), out);
-            let outcome = op.end.expect("only those with an end are here");
+            let outcome = op.end.expect("only finished operations get here");
             match &outcome.result {
                 Ok(()) => tracing::info!(
                     target = %op.request.target,

@@ -46,8 +46,8 @@ impl Dedup {
             outcome: Outcome::Refused {
                 exit: CrmExit::INDETERMINATE,
                 message: format!(
-                    "write {} of client {} is too old: whether it was applied is not remembered; \
-                     look at the CIB before writing again",
+                    "write {} of client {} is too old: it is unknown whether it was applied; \
+                     check the CIB before retrying",
                     write.seq, write.client
                 ),
             },

@@ -84,7 +84,7 @@ pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
     };
     let content = match numbered {
         true => codec::encode(&saved),
-        false => serde_json::to_vec(&saved).expect("our own types have no map with odd keys"),
+        false => serde_json::to_vec(&saved).expect("our types have only string map keys"),
     };
     seal("snapshot", &content)
 }

@@ -469,7 +469,7 @@ fn write_tail(file: &File, incarnation: Uuid, commit: u64) -> std::io::Result<()
         incarnation,
         commit,
     };
-    let mut content = serde_json::to_vec(&tail).expect("our own types have no map with odd keys");
+    let mut content = serde_json::to_vec(&tail).expect("our types have only string map keys");
     content.resize(TAIL_BYTES - SEAL, b' ');
     file.write_all_at(&seal("tail", &content), 0)
 }

@@ -24,7 +24,7 @@ pub enum Unread {
     #[error("nothing is called `{0}`")]
     Unknown(String),
     /// The body does not match the expected type.
-    #[error("the question can't be read: {0}")]
+    #[error("failed to decode the request: {0}")]
     Body(#[from] serde_json::Error),
 }
 
@@ -337,7 +337,7 @@ mod tests {
         assert!(
             unread
                 .to_string()
-                .starts_with("the question can't be read: ")
+                .starts_with("failed to decode the request: ")
         );
     }
 }

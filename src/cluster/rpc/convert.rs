@@ -26,7 +26,7 @@ pub(super) fn raw(data: Vec<u8>) -> Frame {
 pub(super) fn message<T: DeserializeOwned>(frame: &Frame) -> Result<T, Status> {
     serde_json::from_slice(&frame.body).map_err(|e| {
         Status::invalid_argument(format!(
-            "not understood ({e}): do both ends have the same version?"
+            "failed to decode the message ({e}): check that both sides run the same version"
         ))
     })
 }

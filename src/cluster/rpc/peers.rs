@@ -169,7 +169,7 @@ impl Peers {
             .get_mut(&to)
             .ok_or_else(|| TransportError::Unreachable {
                 to,
-                why: "its addresses are not known here".into(),
+                why: "its addresses are unknown to this node".into(),
             })?;
         line.forget_former();
         Ok(line.clone())

@@ -268,13 +268,13 @@ fn why(status: &Status) -> String {
         why = inner.to_string();
         let io = inner.downcast_ref::<std::io::Error>();
         if io.is_some_and(|e| e.kind() == std::io::ErrorKind::UnexpectedEof) {
-            return "the other end is gone".into();
+            return "the peer has disconnected".into();
         }
         source = inner.source();
     }
     // HTTP/2 exposes the connection error only as text.
     match why.contains("close_notify") {
-        true => "the other end is gone".into(),
+        true => "the peer has disconnected".into(),
         false => why,
     }
 }
@@ -484,7 +484,8 @@ impl Remote for Door {
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<Self::LinkStream>, Status> {
         let from = request.extensions().get::<From>().and_then(From::member);
-        let from = from.ok_or_else(|| Status::unauthenticated("show a certificate first"))?;
+        let from =
+            from.ok_or_else(|| Status::unauthenticated("a client certificate is required"))?;
         let (out, said) = mpsc::channel::<FromRemote>(WORDS);
         let words = listen_to(request.into_inner(), &out, |_| None);
         let line = Line { words, out };

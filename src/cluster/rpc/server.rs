@@ -403,7 +403,7 @@ impl Door {
         let from = request.extensions().get::<From>();
         let from = from.and_then(|from| from.member);
         let (from, generation) =
-            from.ok_or_else(|| Status::unauthenticated("show a certificate first"))?;
+            from.ok_or_else(|| Status::unauthenticated("a client certificate is required"))?;
         if self.keys.is_replaced(from, generation) {
             let why = format!("node {from} has a newer certificate: connect with that");
             return Err(Status::unauthenticated(why));

@@ -389,9 +389,9 @@ pub(super) fn explain(e: &std::io::Error) -> String {
         }
         Some(rustls::Error::InvalidCertificate(
             Wrong::NotValidForName | Wrong::NotValidForNameContext { .. },
-        )) => "its certificate is that of another node".into(),
+        )) => "its certificate belongs to another node".into(),
         Some(rustls::Error::InvalidCertificate(Wrong::Revoked)) => {
-            "it has a newer certificate than the one that it showed".into()
+            "it presented an outdated certificate: a newer certificate has been issued".into()
         }
         Some(rustls::Error::InvalidCertificate(Wrong::Expired | Wrong::ExpiredContext { .. })) => {
             format!("its certificate has expired, {}", by_clock(clock::wall_s()))

@@ -34,7 +34,10 @@ pub fn launch_if_called() -> Option<u8> {
     // On failure the resource still runs, but does not count as contained.
     let procs = Path::new(&group).join("cgroup.procs");
     let _ = std::fs::write(procs, std::process::id().to_string());
-    #[expect(clippy::disallowed_methods, reason = "this is part of the only spawn")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "part of the only module that spawns processes"
+    )]
     let mut command = std::process::Command::new(program);
     command.arg0(called).args(args);
     let mut error = command.exec();

@@ -72,13 +72,13 @@ impl User {
 /// # Errors
 /// Names the unknown user or group.
 pub fn ids(user: &str, group: Option<&str>) -> Result<(u32, u32), String> {
-    let known = User::find(user).ok_or_else(|| format!("there is no user {user}"))?;
+    let known = User::find(user).ok_or_else(|| format!("user {user} does not exist"))?;
     let Some(group) = group else {
         return Ok((known.uid, known.gid));
     };
     let line = entry("group", group);
     let gid = line.and_then(|line| line.split(':').nth(2)?.parse().ok());
-    let gid = gid.ok_or_else(|| format!("there is no group {group}"))?;
+    let gid = gid.ok_or_else(|| format!("group {group} does not exist"))?;
     Ok((known.uid, gid))
 }
 
@@ -218,7 +218,7 @@ mod tests {
         let unknown = ids("root", Some("nobody-has-this-name"));
         assert_eq!(
             unknown.unwrap_err(),
-            "there is no group nobody-has-this-name"
+            "group nobody-has-this-name does not exist"
         );
     }
 

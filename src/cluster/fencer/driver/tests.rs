@@ -138,7 +138,7 @@ async fn an_agent_that_crashes_or_is_missing_proves_nothing() {
         .await
         .result
         .expect_err("255 is a failure");
-    assert!(why.to_string().contains("with 255"), "{why}");
+    assert!(why.to_string().contains("exit status 255"), "{why}");
     let why = lab
         .fence("exit 0", &[("passwd", "lrm://")])
         .await

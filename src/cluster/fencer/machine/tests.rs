@@ -270,7 +270,7 @@ fn failure_is_retried_then_moved_to_another_peer() {
     assert_eq!(
         net.log(),
         "h2: f off h3; h1: done h3 failed: All nodes failed, or are unable, to fence target \
-         (device 'f' ended 'off' with 1)"
+         (device 'f' failed action 'off' with exit status 1)"
     );
 }
 

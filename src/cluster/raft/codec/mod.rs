@@ -66,9 +66,7 @@ impl Form {
 
     pub(crate) fn write<T: Serialize + Numbered>(self, value: &T) -> Vec<u8> {
         match self {
-            Self::Json => {
-                serde_json::to_vec(value).expect("our own types have no map with odd keys")
-            }
+            Self::Json => serde_json::to_vec(value).expect("our types have only string map keys"),
             Self::Numbered => encode(value),
         }
     }

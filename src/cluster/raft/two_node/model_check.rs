@@ -645,7 +645,7 @@ impl World {
         // This applies even to a node that is down, since it continues alone as soon as it starts.
         let sole = |x: usize| self.nodes[x].config_on_disk() == What::Sole(x);
         if sole(0) && sole(1) {
-            return Some("both are sole voters, as their disks have it".into());
+            return Some("both nodes are sole voters according to their disks".into());
         }
         for x in 0..2 {
             let (node, peer) = (&self.nodes[x], &self.nodes[1 - x]);

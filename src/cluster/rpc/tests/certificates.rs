@@ -112,7 +112,7 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
     assert!(
         refused
             .to_string()
-            .contains("newer certificate than the one that it showed"),
+            .contains("presented an outdated certificate"),
         "{refused}"
     );
     assert!(matches!(refused, TransportError::Unreachable { .. }));

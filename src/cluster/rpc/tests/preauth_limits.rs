@@ -72,7 +72,7 @@ async fn unauthenticated_peer_is_limited_to_one_small_request() {
     // A small request is read and decoded.
     let mut client = stranger(&token);
     let refused = client.join(frame(1000)).await.expect_err("no request");
-    assert!(refused.message().contains("not understood"), "{refused}");
+    assert!(refused.message().contains("failed to decode"), "{refused}");
     let refused = client.join(frame(1000)).await.expect_err("once");
     assert!(
         refused.message().contains("only one join request"),
@@ -81,7 +81,7 @@ async fn unauthenticated_peer_is_limited_to_one_small_request() {
     for bytes in [100 << 10, 10 << 20] {
         let refused = stranger(&token).join(frame(bytes)).await;
         let refused = refused.expect_err("hung up on");
-        assert!(!refused.message().contains("not understood"), "{refused}");
+        assert!(!refused.message().contains("failed to decode"), "{refused}");
         let refused = stranger(&token).call(frame(bytes)).await;
         let refused = refused.expect_err("hung up on");
         assert!(!refused.message().contains("certificate"), "{refused}");

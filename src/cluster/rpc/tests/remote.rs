@@ -86,7 +86,7 @@ async fn member_connects_only_to_the_intended_remote_node() {
 
     let other = call_remote(member, &"r2".into(), "127.0.0.1", port).await;
     let why = other.expect_err("it is r1").to_string();
-    assert!(why.contains("that of another node"), "{why}");
+    assert!(why.contains("belongs to another node"), "{why}");
     let foreign = founded().await;
     let stranger = call_remote(&foreign.common.keys, &"r1".into(), "127.0.0.1", port).await;
     stranger.expect_err("another cluster's");

@@ -114,5 +114,8 @@ fn a_failure_quotes_the_last_lines_of_the_agent() {
         "a\nb\n\nc\nERROR: no sbd\nERROR: Please use '-h' for usage\n",
     );
     let log = net.log();
-    assert!(log.ends_with("with 1: b; c; ERROR: no sbd)"), "{log}");
+    assert!(
+        log.ends_with("with exit status 1: b; c; ERROR: no sbd)"),
+        "{log}"
+    );
 }

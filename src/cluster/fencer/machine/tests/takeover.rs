@@ -129,7 +129,7 @@ fn withdrawal_ends_the_device_query() {
 
 #[test]
 fn withdrawal_reports_a_running_agent_and_does_not_retry() {
-    let failed = "h1: done h3 failed: device 'f' ended 'off' with 1";
+    let failed = "h1: done h3 failed: device 'f' failed action 'off' with exit status 1";
     for (rc, expected) in [(0, "h1: done h3 by h1"), (1, failed)] {
         let mut net = cluster();
         net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
