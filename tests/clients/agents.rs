@@ -91,17 +91,21 @@ fn state(stage: &Stage<'_>) -> String {
 
 fn until(stage: &Stage<'_>, what: &str, limit_s: u64, is_so: impl Fn() -> bool) {
     let so = stage.until(Duration::from_secs(limit_s), is_so);
-    assert!(so, "{what} is not so within {limit_s} s:\n{}", state(stage));
+    assert!(
+        so,
+        "timed out after {limit_s} s waiting until {what}:\n{}",
+        state(stage)
+    );
 }
 
 /// Waits until exactly one host other than `old` is promoted, and returns it.
 fn taken_over(stage: &Stage<'_>, old: &str) -> String {
-    until(stage, "another one is promoted", 90, || {
+    until(stage, "another instance is promoted", 90, || {
         promoted(stage).is_some_and(|host| host != old)
     });
     let new = promoted(stage).unwrap();
     let fenced = stage.lab.switch_log();
-    assert!(!fenced.is_empty(), "nobody was fenced");
+    assert!(!fenced.is_empty(), "no host was fenced");
     new
 }
 
@@ -123,7 +127,9 @@ fn redis() {
              clone db-clone db meta promotable=true notify=true interleave=true\n"
         );
         stage.cluster.load(&configuration).unwrap();
-        until(stage, "one is promoted", 60, || promoted(stage).is_some());
+        until(stage, "an instance is promoted", 60, || {
+            promoted(stage).is_some()
+        });
         let old = promoted(stage).unwrap();
         let cli = |what: &str| stage.sh(CLIENT, &format!("timeout 1 redis-cli -h {VIP} {what}"));
         until(stage, "two replicas follow", 40, || {
@@ -137,14 +143,18 @@ fn redis() {
             ),
         );
         assert_eq!(wrote.trim(), "200");
-        assert_eq!(cli("wait 2 2000").out.trim(), "2", "both have it");
+        assert_eq!(
+            cli("wait 2 2000").out.trim(),
+            "2",
+            "both replicas have the data"
+        );
         let fault = Instant::now();
         stage.lab.crash(&old).unwrap();
         let limit = fault + Duration::from_secs(90);
         while !cli("set after yes").out.contains("OK") {
             assert!(
                 Instant::now() < limit,
-                "nobody takes writes:\n{}",
+                "no instance accepts writes:\n{}",
                 state(stage)
             );
         }
@@ -152,7 +162,7 @@ fn redis() {
         let new = taken_over(stage, &old);
         assert_eq!(cli("get key-137").out.trim(), "137");
         assert_eq!(cli("dbsize").out.trim(), "201", "{}", state(stage));
-        until(stage, "the other one follows", 40, || {
+        until(stage, "the other replica follows", 40, || {
             cli("info replication").out.contains("connected_slaves:1")
         });
         println!(
@@ -191,7 +201,9 @@ fn pgsql() {
             hosts.join(" ")
         );
         stage.cluster.load(&configuration).unwrap();
-        until(stage, "one is promoted", 60, || promoted(stage).is_some());
+        until(stage, "an instance is promoted", 60, || {
+            promoted(stage).is_some()
+        });
         let old = promoted(stage).unwrap();
         let psql = format!("timeout 2 {bin}/psql -h {VIP} -U postgres -qAt -c");
         let ask = |sql: &str| stage.sh(CLIENT, &format!("{psql} \"{sql}\" postgres"));
@@ -229,7 +241,7 @@ fn pgsql() {
         assert!(before > 5, "the client is slow: {before}\n{}", state(stage));
         let fault_ms = wall_ms();
         stage.lab.crash(&old).unwrap();
-        until(stage, "commits are taken again", 90, || {
+        until(stage, "commits are accepted again", 90, || {
             acknowledged(&acks)
                 .last()
                 .is_some_and(|(_, at_ms)| *at_ms > fault_ms + 200)
@@ -264,7 +276,7 @@ fn pgsql() {
             .unwrap()
             .1;
         println!(
-            "pgsql: {old} lost, {new} promoted, no commit for {} ms; {} acknowledged, all of them there",
+            "pgsql: {old} lost, {new} promoted, no commit for {} ms; {} acknowledged, none lost",
             first - last,
             told.len()
         );

@@ -237,7 +237,7 @@ impl Stage<'_> {
             let log = std::fs::read_to_string(self.lab.log(&host, "daemon")).unwrap_or_default();
             let lines: Vec<&str> = log.lines().collect();
             let end = lines[lines.len().saturating_sub(30)..].join("\n");
-            format!("\n--- the log of {host} ends:\n{end}\n")
+            format!("\n--- end of the log of {host}:\n{end}\n")
         };
         self.lab.names().into_iter().map(end).collect()
     }
@@ -293,7 +293,7 @@ fn hold() {
     }
     on_stage(|stage| {
         let me = fs::read_link("/proc/self").unwrap();
-        println!("the laboratory is up (pid {} inside)", me.display());
+        println!("the test cluster is up (pid {} inside)", me.display());
         for host in stage.lab.names() {
             let job = stage.cluster.daemon(&host).unwrap();
             let script = stage.file(&host, "enter", &entering(stage, &host));

@@ -17,7 +17,7 @@
     clippy::disallowed_methods,
     clippy::type_complexity,
     missing_docs,
-    reason = "a test program of its own: it prints its results and starts what it tests"
+    reason = "a custom test harness: it prints its results and spawns the programs under test"
 )]
 
 use std::os::unix::fs::PermissionsExt;

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::lab::{PROGRAM, Stage, on_stage};
 
-pub(crate) const SCENARIOS: &[crate::Scenario] = &[("operator::foresees", "/", || {
+pub(crate) const SCENARIOS: &[crate::Scenario] = &[("operator::drill_and_doctor", "/", || {
     on_stage(|stage| {
         drill(stage);
         doctor(stage);

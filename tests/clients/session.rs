@@ -97,7 +97,7 @@ impl<'a> Session<'a> {
         }
         if !wrong.is_empty() {
             let told = format!(
-                "{}\n    {}\n    it said: {}",
+                "{}\n    {}\n    output: {}",
                 ran.line,
                 wrong.join("\n    "),
                 ran.text().trim_end().replace('\n', "\n    | ")
@@ -137,7 +137,7 @@ pub(crate) fn that(is_so: bool, what: impl Into<String>) -> Verdict {
 /// Checks that a text contains all of `parts`.
 pub(crate) fn says(text: &str, parts: &[&str]) -> Verdict {
     match parts.iter().find(|part| !text.contains(**part)) {
-        Some(part) => Err(format!("it does not say `{part}`")),
+        Some(part) => Err(format!("the output does not contain `{part}`")),
         None => Ok(()),
     }
 }
@@ -167,9 +167,7 @@ pub(crate) fn runs(rsc: &'static str, hosts: usize) -> impl FnOnce(&Stage<'_>, &
         stage.settle();
         match stage.instances(rsc) {
             found if found.len() == hosts => Ok(()),
-            found => Err(format!(
-                "{rsc} runs on {hosts} hosts was wanted, it is {found:?}"
-            )),
+            found => Err(format!("expected {rsc} on {hosts} hosts, found {found:?}")),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::cluster::package;
 use crate::lab::Lab;
 
-pub(crate) fn as_keepalived_does() {
+pub(crate) fn matches_keepalived() {
     let lab = Lab::start_some("balance", "keepalived ipvsadm nftables", 1);
     let dir = tempfile::tempdir().expect("a temporary directory");
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));

@@ -39,7 +39,10 @@ impl Cluster {
         for host in HOSTS {
             cluster.install(host);
             let running = cluster.tried(host, "systemctl is-active systole").0;
-            assert!(!running, "nothing runs before somebody wants a cluster");
+            assert!(
+                !running,
+                "nothing may run before `systole init` or `systole join`"
+            );
         }
         found(&cluster);
         for line in block(PAGE, "On any machine") {
@@ -99,7 +102,10 @@ pub(crate) fn found(lab: &Lab) {
     for host in &HOSTS[1..] {
         for line in block(PAGE, "On each further machine") {
             // Replace the guide's example token with the real one.
-            let shown = line.split_whitespace().last().expect("a command has words");
+            let shown = line
+                .split_whitespace()
+                .last()
+                .expect("the command is not empty");
             lab.run(host, &line.replace(shown, &token));
         }
         token = lab.run(HOSTS[0], "systole token --short");
@@ -156,9 +162,9 @@ pub(crate) fn package() -> PathBuf {
 pub(crate) fn block(page: &str, after: &str) -> Vec<String> {
     let (_, text) = page
         .split_once(after)
-        .unwrap_or_else(|| panic!("the guide does not say `{after}`"));
-    let (_, text) = text.split_once("```sh\n").expect("commands follow");
-    let (text, _) = text.split_once("```").expect("they end");
+        .unwrap_or_else(|| panic!("the guide does not contain `{after}`"));
+    let (_, text) = text.split_once("```sh\n").expect("a code block follows");
+    let (text, _) = text.split_once("```").expect("the code block is closed");
     let lines = text
         .lines()
         .map(|line| line.split(" # ").next().unwrap().trim());

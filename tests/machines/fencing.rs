@@ -7,11 +7,11 @@ use super::short::database;
 
 pub(crate) const TESTS: &[Test] = &[
     ("a_watchdog_resets_a_frozen_machine", frozen),
-    ("a_machine_is_fenced_by_its_watchdog_alone", told),
     (
-        "a_machine_obeys_its_slot_on_a_shared_disk_when_its_cable_is_cut",
-        shared_disk,
+        "watchdog_fencing_resets_a_healthy_machine",
+        watchdog_fencing,
     ),
+    ("sbd_fences_a_partitioned_machine", shared_disk),
 ];
 
 /// Watchdog timeout, long enough that slow emulation does not cause a reset.
@@ -61,7 +61,7 @@ fn frozen(cluster: &Cluster) {
 }
 
 /// Fences a healthy machine, on which systemd would restart the daemon immediately.
-fn told(cluster: &Cluster) {
+fn watchdog_fencing(cluster: &Cluster) {
     protect(cluster);
     cluster.run(
         HOSTS[0],

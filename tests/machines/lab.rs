@@ -49,9 +49,7 @@ impl Lab {
     }
 
     fn call(&self, words: &[&str]) -> Output {
-        self.command(words)
-            .output()
-            .expect("the laboratory's program starts")
+        self.command(words).output().expect("vmlab starts")
     }
 
     /// Cuts power to, boots, resets, pauses, resumes, plugs in or unplugs machines.
@@ -72,7 +70,7 @@ impl Lab {
         let line = format!("PATH=$PATH:/var/lib/systole/tools; {line}");
         let mut command = self.command(&["run", host, &line]);
         command.env("VMLAB_SECONDS", limit.as_secs().to_string());
-        let done = command.output().expect("the laboratory's program starts");
+        let done = command.output().expect("vmlab starts");
         (done.status.success(), text(&done))
     }
 
@@ -182,7 +180,7 @@ impl Ping {
                 now = 0;
             }
         }
-        assert!(said.contains("bytes from"), "nobody ever answered:\n{said}");
+        assert!(said.contains("bytes from"), "no ping was answered:\n{said}");
         longest
     }
 }

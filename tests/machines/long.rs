@@ -7,10 +7,10 @@ use super::short::database;
 pub(crate) const TESTS: &[Test] = &[
     ("all_machines_restart_their_daemons_at_once", restart_all),
     ("all_machines_reboot_at_once", reboot_all),
-    ("a_machine_that_was_paused_comes_back", pause),
-    ("a_cable_is_pulled_and_put_back", cable),
-    ("a_full_disk_costs_no_service", disk_full),
-    ("a_machine_that_ran_out_of_memory_comes_back", memory_full),
+    ("a_paused_machine_rejoins", pause),
+    ("a_machine_rejoins_after_a_link_failure", cable),
+    ("a_full_disk_causes_no_service_loss", disk_full),
+    ("a_machine_recovers_from_running_out_of_memory", memory_full),
 ];
 
 /// Asserts that the database and its address run on exactly one machine.

@@ -12,7 +12,7 @@
     clippy::unwrap_used,
     clippy::disallowed_methods,
     missing_docs,
-    reason = "a test program of its own: it prints its results and starts what it tests"
+    reason = "a custom test harness: it prints its results and spawns the programs under test"
 )]
 
 use std::path::Path;
@@ -40,9 +40,9 @@ type Test = (&'static str, fn(&Cluster));
 
 /// Tests that reinstall the package under a running daemon. An emulated debug build restarts too slowly for its lease.
 const NEED_RELEASE: [&str; 3] = [
-    "an_upgrade_touches_no_resource",
-    "a_package_leaves_data_and_takes_them_when_purged",
-    "the_package_takes_over_from_a_first_release_installed_by_hand",
+    "a_package_upgrade_restarts_no_resource",
+    "package_removal_keeps_data_and_purge_deletes_it",
+    "the_package_replaces_a_manually_installed_first_release",
 ];
 const WITH_RELEASE: &str = "src/packages/build --only deb && SYSTOLE_PACKAGES=target/packages cargo test --test virtual_machines";
 
@@ -53,19 +53,22 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     arguments.test_threads = Some(1);
     if let Some(why) = missing() {
-        fixtures::require(false, &format!("no machine can be emulated: {why}"));
+        fixtures::require(false, &format!("cannot run VMs: {why}"));
         return ExitCode::SUCCESS;
     }
     let all = std::env::var("SYSTOLE_MACHINES").is_ok_and(|set| set == "all");
     let more = [long::TESTS, fencing::TESTS, migration::TESTS];
     let more = more.into_iter().flatten().filter(|_| all);
     // These tests use their own VMs and run first, before the shared ones are started.
-    let pacemaker = Trial::test("services_go_on_from_pacemaker_to_systole_and_back", || {
-        migration::pacemaker_and_back();
-        Ok(())
-    });
-    let keepalived = Trial::test("virtual_servers_do_as_keepalived_does", || {
-        balance::as_keepalived_does();
+    let pacemaker = Trial::test(
+        "services_keep_running_during_migration_from_pacemaker_and_back",
+        || {
+            migration::pacemaker_and_back();
+            Ok(())
+        },
+    );
+    let keepalived = Trial::test("virtual_servers_match_keepalived", || {
+        balance::matches_keepalived();
         Ok(())
     });
     let own = [pacemaker, keepalived].into_iter().filter(|_| all);
@@ -101,13 +104,13 @@ fn missing() -> Option<&'static str> {
         found.is_ok_and(|found| found.status.success())
     };
     if !rustix::process::geteuid().is_root() {
-        return Some("that takes root");
+        return Some("root is required");
     }
     if !Path::new("/dev/net/tun").exists() {
-        return Some("there is no /dev/net/tun");
+        return Some("/dev/net/tun is missing");
     }
     if !has("apt-get") || !has("dpkg-deb") {
-        return Some("the machines are made from Debian's packages, and this is no Debian");
+        return Some("building the VM image requires a Debian host");
     }
     None
 }

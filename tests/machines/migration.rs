@@ -8,7 +8,7 @@ use super::released::{released, unpack_program};
 use super::short::database;
 
 pub(crate) const TESTS: &[Test] = &[(
-    "the_package_takes_over_from_a_first_release_installed_by_hand",
+    "the_package_replaces_a_manually_installed_first_release",
     by_hand,
 )];
 
@@ -71,7 +71,11 @@ fn by_hand(cluster: &Cluster) {
         cluster.settle();
     }
     assert_eq!(cluster.host_of("db", HOSTS[0]), host);
-    assert_eq!(cluster.run(&host, DATABASE), before, "it was touched");
+    assert_eq!(
+        cluster.run(&host, DATABASE),
+        before,
+        "the database was restarted"
+    );
     for host in HOSTS {
         let units = cluster.run(
             host,
@@ -127,7 +131,11 @@ pub(crate) fn pacemaker_and_back() {
     let before = lab.run(&host, DATABASE);
     let untouched = |by: &str| {
         lab.run(&host, &is_up);
-        assert_eq!(lab.run(&host, DATABASE), before, "{by} touched it");
+        assert_eq!(
+            lab.run(&host, DATABASE),
+            before,
+            "{by} restarted the database"
+        );
     };
 
     let on = |host: &str, after: &str| {
@@ -141,7 +149,7 @@ pub(crate) fn pacemaker_and_back() {
         lab.copy(host, &package, "/root");
         install(&lab, host, &block(PAGE, "On all machines"));
     }
-    untouched("Pacemaker's end");
+    untouched("removing Pacemaker");
     found(&lab);
     on(HOSTS[0], "the configuration, where");
     let settled = "systole crm cluster wait && systole crm resource status db | grep -q running";
@@ -150,13 +158,13 @@ pub(crate) fn pacemaker_and_back() {
     on(HOSTS[0], "may take care of it");
     lab.until(HOSTS[0], settled);
     std::thread::sleep(std::time::Duration::from_secs(20));
-    untouched("Systole's care");
+    untouched("handing control to Systole");
 
     on(HOSTS[0], "## Back");
     for host in HOSTS {
         on(host, "and again nothing stops");
     }
-    untouched("Systole's end");
+    untouched("removing Systole");
     lab.until(
         HOSTS[0],
         "crm_mon -1 | grep -q 'Online: \\[ host1 host2 host3 \\]'",

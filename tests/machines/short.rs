@@ -4,17 +4,14 @@ use super::Test;
 use super::cluster::{ADDRESS, Cluster, HOSTS, STOP_TIMEOUT};
 
 pub(crate) const TESTS: &[Test] = &[
+    ("the_tutorial_ends_with_a_reachable_address", tutorial),
     (
-        "the_guides_first_page_ends_with_an_address_that_answers",
-        first_page,
-    ),
-    (
-        "a_unit_of_systemd_moves_with_its_address_when_power_is_cut",
+        "a_systemd_unit_and_its_address_fail_over_after_a_power_cut",
         power_cut,
     ),
     ("a_machine_that_runs_a_unit_reboots", reboot),
-    ("an_upgrade_touches_no_resource", upgrade),
-    ("a_package_leaves_data_and_takes_them_when_purged", remove),
+    ("a_package_upgrade_restarts_no_resource", upgrade),
+    ("package_removal_keeps_data_and_purge_deletes_it", remove),
 ];
 
 /// Configures a systemd-managed database behind the virtual IP.
@@ -37,10 +34,10 @@ fn answers(cluster: &Cluster, host: &str) {
     cluster.run(host, &format!("ip -4 address | grep -q 'inet {ADDRESS}/'"));
 }
 
-fn first_page(cluster: &Cluster) {
+fn tutorial(cluster: &Cluster) {
     let host = cluster.host_of("vip", HOSTS[1]);
     let (fine, said) = cluster.client(&["ping", "-c", "3", "-i", "0.3", "-W", "5", ADDRESS]);
-    assert!(fine, "{host} has it, and does not answer: {said}");
+    assert!(fine, "{host} holds the address but does not reply: {said}");
     let units = cluster.run(
         &host,
         "systemctl is-enabled systole; systemctl is-active systole",
@@ -76,7 +73,7 @@ fn reboot(cluster: &Cluster) {
     );
     cluster.settle();
     let silent = ping.longest_silence();
-    println!("the address was silent for {silent} questions of 0.2 s");
+    println!("the address missed {silent} pings at 0.2 s intervals");
     let failed = cluster.run(other, "crm_mon -1 --inactive");
     assert!(!failed.contains("Failed"), "{failed}");
 }
@@ -98,10 +95,10 @@ fn upgrade(cluster: &Cluster) {
     assert_eq!(
         before.lines().last(),
         after.lines().last(),
-        "the database was touched"
+        "the database was restarted"
     );
     assert_eq!(cluster.host_of("db", &host), host);
-    assert!(ping.longest_silence() <= 2, "the address went away");
+    assert!(ping.longest_silence() <= 2, "the address was unreachable");
 }
 
 fn remove(cluster: &Cluster) {

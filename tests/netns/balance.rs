@@ -15,28 +15,28 @@ use crate::vip::lab;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
-        "balance::the_address_is_where_servers_are_seen",
-        the_address_is_where_servers_are_seen,
+        "balance::address_moves_to_a_node_that_reaches_the_servers",
+        address_moves_to_a_node_that_reaches_the_servers,
     ),
     (
-        "balance::servers_go_and_come_back",
-        servers_go_and_come_back,
+        "balance::failed_servers_are_removed_and_restored",
+        failed_servers_are_removed_and_restored,
     ),
     (
-        "balance::connections_outlive_the_process",
-        connections_outlive_the_process,
+        "balance::connections_survive_a_balancer_process_failure",
+        connections_survive_a_balancer_process_failure,
     ),
     (
-        "balance::stopped_is_what_has_no_table_any_more",
-        stopped_is_what_has_no_table_any_more,
+        "balance::reports_stopped_only_after_the_table_is_removed",
+        reports_stopped_only_after_the_table_is_removed,
     ),
     (
-        "balance::a_namespace_that_was_made_anew_is_served",
-        a_namespace_that_was_made_anew_is_served,
+        "balance::serves_a_recreated_network_namespace",
+        serves_a_recreated_network_namespace,
     ),
     (
-        "balance::hundreds_of_checks_are_in_time",
-        hundreds_of_checks_are_in_time,
+        "balance::hanging_checks_do_not_delay_other_checks",
+        hanging_checks_do_not_delay_other_checks,
     ),
 ];
 
@@ -169,7 +169,7 @@ fn until(lab: &Lab, expected: &[&str]) -> Duration {
     }
 }
 
-fn servers_go_and_come_back() {
+fn failed_servers_are_removed_and_restored() {
     let Some((lab, second, _third)) = directed() else {
         return;
     };
@@ -229,7 +229,7 @@ fn servers_go_and_come_back() {
     assert!(shell(&lab, "host1", "cat /run/told").contains("\nlb-web\n"));
 }
 
-fn connections_outlive_the_process() {
+fn connections_survive_a_balancer_process_failure() {
     let Some((lab, _second, _third)) = directed() else {
         return;
     };
@@ -259,7 +259,7 @@ fn connections_outlive_the_process() {
 }
 
 /// The director's `nft` fails to delete a table, or is slow to do so.
-fn stopped_is_what_has_no_table_any_more() {
+fn reports_stopped_only_after_the_table_is_removed() {
     let Some((lab, _second, _third)) = directed() else {
         return;
     };
@@ -296,7 +296,10 @@ fn stopped_is_what_has_no_table_any_more() {
         std::thread::sleep(SECOND / 2);
         let looked = agent("monitor");
         assert_eq!(looked.code, 7, "{looked:?}");
-        assert!(!has_table(), "a monitor waits for the end of a removal");
+        assert!(
+            !has_table(),
+            "a monitor must wait for the removal to finish"
+        );
         assert_eq!(stop.join().unwrap().code, 0);
     });
     assert_eq!(agent("start").code, 0);
@@ -304,7 +307,7 @@ fn stopped_is_what_has_no_table_any_more() {
     assert_eq!(agent("stop").code, 0);
 }
 
-fn a_namespace_that_was_made_anew_is_served() {
+fn serves_a_recreated_network_namespace() {
     let lab = lab(1);
     if !std::path::Path::new("/usr/sbin/nft").exists() {
         return crate::skip("nft is not installed");
@@ -331,7 +334,7 @@ fn a_namespace_that_was_made_anew_is_served() {
 
 /// 200 checks against a server that drops all packets must not delay the detection of another
 /// server's failure.
-fn hundreds_of_checks_are_in_time() {
+fn hanging_checks_do_not_delay_other_checks() {
     let Some((lab, second, _third)) = directed() else {
         return;
     };
@@ -359,7 +362,7 @@ fn hundreds_of_checks_are_in_time() {
     assert_eq!(
         until(&lab, &["host2", "host3"]).as_secs(),
         0,
-        "none of 200 good checks was late"
+        "none of the 200 healthy checks may time out"
     );
     lab.signal(&second, Signal::KILL).unwrap();
     let out = until(&lab, &["host3"]);
@@ -373,7 +376,7 @@ fn hundreds_of_checks_are_in_time() {
 
 /// The cluster from the manual: the address moves to a node that can reach the servers, and the
 /// checker survives a daemon restart.
-fn the_address_is_where_servers_are_seen() {
+fn address_moves_to_a_node_that_reaches_the_servers() {
     let lab = lab(3);
     let cluster = Cluster::found(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();
@@ -406,7 +409,11 @@ fn the_address_is_where_servers_are_seen() {
     cluster.signal_daemon("host1", Signal::KILL).unwrap();
     cluster.start_daemon("host1").unwrap();
     cluster.await_all_online(20_000).unwrap();
-    assert_eq!(process(), before, "it outlives the daemon");
+    assert_eq!(
+        process(),
+        before,
+        "the balancer process must survive a daemon restart"
+    );
 
     shell(
         &lab,
@@ -417,13 +424,13 @@ fn the_address_is_where_servers_are_seen() {
     let begin = Instant::now();
     cluster
         .wait(
-            "the address elsewhere",
+            "the address to move",
             20_000,
             || matches!(lab.holders(vip).as_slice(), [one] if one != "host1"),
         )
         .unwrap();
     println!(
-        "the address left the host that sees no server after {:.1} s",
+        "the address left the host that reaches no server after {:.1} s",
         begin.elapsed().as_secs_f64()
     );
 }

@@ -12,12 +12,12 @@ use crate::vip::lab;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
-        "states::servers_are_seen_from_each_node",
-        servers_are_seen_from_each_node,
+        "balance_status::shows_server_health_per_node",
+        shows_server_health_per_node,
     ),
     (
-        "states::a_speaker_says_who_is_master",
-        a_speaker_says_who_is_master,
+        "balance_status::shows_the_vrrp_master",
+        shows_the_vrrp_master,
     ),
 ];
 
@@ -33,7 +33,7 @@ fn prints(cluster: &Cluster<'_>, lab: &Lab, words: &[&str], expected: &[&str]) -
     let program = lab.program().display().to_string();
     let argv = [&[program.as_str(), "crm"], words].concat();
     let text = RefCell::new(String::new());
-    let waited = cluster.wait("what is expected", 30_000, || {
+    let waited = cluster.wait("the expected output", 30_000, || {
         let ran = cluster.run("host2", &argv);
         let told = ran.map_or(String::new(), |it| it.out);
         let is_there = expected.iter().all(|part| told.contains(part));
@@ -48,7 +48,7 @@ fn prints(cluster: &Cluster<'_>, lab: &Lab, words: &[&str], expected: &[&str]) -
     text
 }
 
-fn servers_are_seen_from_each_node() {
+fn shows_server_health_per_node() {
     let lab = lab(3);
     let cluster = Cluster::found(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();
@@ -150,7 +150,7 @@ fn servers_are_seen_from_each_node() {
     );
 }
 
-fn a_speaker_says_who_is_master() {
+fn shows_the_vrrp_master() {
     if !Path::new("/usr/sbin/keepalived").exists() {
         return crate::skip("keepalived is not installed");
     }

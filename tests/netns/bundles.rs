@@ -17,12 +17,12 @@ use systole::demo::lab::{Lab, Plan};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
-        "bundles::replicas_run_in_containers_of_podman",
-        replicas_run_in_containers_of_podman,
+        "bundles::replicas_run_in_podman_containers",
+        replicas_run_in_podman_containers,
     ),
     (
-        "bundles::a_remote_node_is_host_to_containers",
-        a_remote_node_is_host_to_containers,
+        "bundles::remote_node_hosts_containers",
+        remote_node_hosts_containers,
     ),
 ];
 
@@ -197,7 +197,7 @@ impl Stage<'_> {
 fn hosts(count: u8) -> Option<Lab> {
     for program in ["podman", "runc", "busybox", "ldd"] {
         if !is_there(program) {
-            crate::skip(&format!("there is no program {program}"));
+            crate::skip(&format!("{program} is not installed"));
             return None;
         }
     }
@@ -214,7 +214,7 @@ fn hosts(count: u8) -> Option<Lab> {
         let limit = Duration::from_secs(60);
         let made = lab.run(&host, &["sh", "-c", &furnish], &[], limit).unwrap();
         if made.code != 0 {
-            crate::skip(&format!("podman makes no image: {}", made.err));
+            crate::skip(&format!("podman failed to create the image: {}", made.err));
             return None;
         }
     }
@@ -234,7 +234,7 @@ fn bundle(groups: &Groups, replicas: u8) -> String {
     )
 }
 
-fn replicas_run_in_containers_of_podman() {
+fn replicas_run_in_podman_containers() {
     // Dropped last, after all hosts are off.
     let groups = Groups::new();
     let Some(lab) = hosts(3) else { return };
@@ -295,7 +295,7 @@ fn replicas_run_in_containers_of_podman() {
         replicas.any(|(now, role)| role == "Promoted" && *now != host)
     };
     cluster
-        .wait("another one promoted", 60_000, promoted)
+        .wait("another replica to be promoted", 60_000, promoted)
         .unwrap();
     println!("promoted elsewhere after {:.1} s", took(begun));
 
@@ -306,7 +306,9 @@ fn replicas_run_in_containers_of_podman() {
         let mut left = left.iter();
         left.all(|host| stage.containers(host).trim().is_empty())
     };
-    cluster.wait("no container", 60_000, gone).unwrap();
+    cluster
+        .wait("the containers to be removed", 60_000, gone)
+        .unwrap();
     // Each address is removed after its container.
     let bare = || {
         let mut left = left.iter();
@@ -315,12 +317,14 @@ fn replicas_run_in_containers_of_podman() {
             !addresses.contains("10.77.0.10")
         })
     };
-    cluster.wait("no address", 60_000, bare).unwrap();
+    cluster
+        .wait("the addresses to be removed", 60_000, bare)
+        .unwrap();
 }
 
 /// A member holds the connections to both the remote node and its container, and sends the remote
 /// node the files that its containers need.
-fn a_remote_node_is_host_to_containers() {
+fn remote_node_hosts_containers() {
     let groups = Groups::new();
     let Some(lab) = hosts(2) else { return };
     let _power = Power(&lab);

@@ -10,8 +10,8 @@ use crate::paths::{nothing_lost, status, undisturbed};
 use crate::writer::Writer;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "certificates::all_are_replaced_under_a_client_that_writes",
-    all_are_replaced_under_a_client_that_writes,
+    "certificates::rotation_does_not_interrupt_writes",
+    rotation_does_not_interrupt_writes,
 )];
 
 fn generations(stage: &Stage<'_>, host: &str) -> Vec<u64> {
@@ -40,7 +40,7 @@ fn restarted(stage: &Stage<'_>, host: &str) {
     stage.cluster.start_daemon(host).unwrap();
 }
 
-fn all_are_replaced_under_a_client_that_writes() {
+fn rotation_does_not_interrupt_writes() {
     on_stage_of(3, false, |stage| {
         let leader = stage.leader();
         let term = status(stage, &leader)["term"].clone();
@@ -49,7 +49,7 @@ fn all_are_replaced_under_a_client_that_writes() {
         let known = || generations(stage, &leader) == [1, 1, 1];
         stage
             .cluster
-            .wait("certificates known", 20_000, known)
+            .wait("the certificates to be recorded", 20_000, known)
             .unwrap();
         // Avoid the host with the address, which would be fenced when its files are tampered with.
         let victim = names.iter().find(|it| **it != leader && **it != active);
@@ -98,7 +98,7 @@ fn all_are_replaced_under_a_client_that_writes() {
         );
         let written = writer.stop();
         println!(
-            "authority: {} writes, the longest gap {:?}",
+            "CA rotation: {} writes, the longest gap {:?}",
             written.acknowledged, written.gap
         );
         nothing_lost(&written);
@@ -111,7 +111,7 @@ fn all_are_replaced_under_a_client_that_writes() {
         };
         stage
             .cluster
-            .wait("the old one forgotten", 10_000, forgotten)
+            .wait("the old CA to be removed", 10_000, forgotten)
             .unwrap();
         undisturbed(stage, &term, &active, since_us);
 
@@ -139,7 +139,11 @@ fn all_are_replaced_under_a_client_that_writes() {
         let refused = || !stage.cluster.online(&leader).contains(victim);
         stage
             .cluster
-            .wait("a host with an old certificate is lost", 30_000, refused)
+            .wait(
+                "the host with an old certificate to be rejected",
+                30_000,
+                refused,
+            )
             .unwrap();
         let log = std::fs::read_to_string(stage.lab.log(victim, "daemon")).unwrap();
         assert!(

@@ -15,35 +15,38 @@ use systole::demo::lab::{Lab, Plan};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
-        "cluster::crash_of_the_active_host_that_leads",
-        crash_of_the_active_host_that_leads,
+        "cluster::failover_when_the_active_leader_crashes",
+        failover_when_the_active_leader_crashes,
     ),
     (
-        "cluster::crash_of_the_active_host_that_follows",
-        crash_of_the_active_host_that_follows,
+        "cluster::failover_when_the_active_follower_crashes",
+        failover_when_the_active_follower_crashes,
     ),
     (
-        "cluster::cut_host_is_fenced_before_takeover",
-        cut_host_is_fenced_before_takeover,
+        "cluster::partitioned_host_is_fenced_before_takeover",
+        partitioned_host_is_fenced_before_takeover,
     ),
     (
-        "cluster::cut_host_lets_go_before_another_takes",
-        cut_host_lets_go_before_another_takes,
+        "cluster::partitioned_host_releases_the_address_before_takeover",
+        partitioned_host_releases_the_address_before_takeover,
     ),
     (
-        "cluster::killed_daemon_disturbs_nothing",
-        killed_daemon_disturbs_nothing,
+        "cluster::killed_daemon_causes_no_outage",
+        killed_daemon_causes_no_outage,
     ),
     ("cluster::frozen_daemon_is_fenced", frozen_daemon_is_fenced),
     (
-        "cluster::guard_stops_what_a_frozen_daemon_runs",
-        guard_stops_what_a_frozen_daemon_runs,
+        "cluster::guard_stops_the_resources_of_a_frozen_daemon",
+        guard_stops_the_resources_of_a_frozen_daemon,
     ),
     (
-        "cluster::guard_knows_what_was_just_started",
-        guard_knows_what_was_just_started,
+        "cluster::guard_stops_a_resource_that_was_just_started",
+        guard_stops_a_resource_that_was_just_started,
     ),
-    ("cluster::last_of_three_stops", last_of_three_stops),
+    (
+        "cluster::last_host_stops_resources_without_quorum",
+        last_host_stops_resources_without_quorum,
+    ),
     (
         "cluster::acknowledged_writes_survive_a_leader_change",
         acknowledged_writes_survive_a_leader_change,
@@ -198,7 +201,7 @@ impl Stage<'_> {
         assert_eq!(
             record.seen_twice(),
             0,
-            "two hosts were heard\n{}",
+            "two hosts replied\n{}",
             record.turns()
         );
     }
@@ -227,7 +230,7 @@ impl Stage<'_> {
     }
 }
 
-fn crash_of_the_active_host_that_leads() {
+fn failover_when_the_active_leader_crashes() {
     on_stage(false, |stage| {
         let leader = stage.leader();
         if stage.active() != leader {
@@ -237,7 +240,7 @@ fn crash_of_the_active_host_that_leads() {
     });
 }
 
-fn crash_of_the_active_host_that_follows() {
+fn failover_when_the_active_follower_crashes() {
     on_stage(false, |stage| {
         let leader = stage.leader();
         if stage.active() == leader {
@@ -273,7 +276,7 @@ fn crash(stage: &Stage<'_>, active: &str) {
     stage.never_twice();
 }
 
-fn cut_host_is_fenced_before_takeover() {
+fn partitioned_host_is_fenced_before_takeover() {
     on_stage(false, |stage| {
         let active = stage.active();
         let fault_us = boot_us();
@@ -284,7 +287,7 @@ fn cut_host_is_fenced_before_takeover() {
     });
 }
 
-fn cut_host_lets_go_before_another_takes() {
+fn partitioned_host_releases_the_address_before_takeover() {
     on_stage(true, |stage| {
         stage
             .cluster
@@ -294,7 +297,7 @@ fn cut_host_lets_go_before_another_takes() {
         let fault_us = boot_us();
         stage.lab.cut_from_hosts(&active).unwrap();
         stage.taken_over(fault_us, &active);
-        assert!(stage.lab.is_on(&active), "nobody was to be fenced");
+        assert!(stage.lab.is_on(&active), "no host may be fenced");
         stage.never_twice();
         stage.lab.heal(&active).unwrap();
         stage.cluster.await_all_online(30_000).unwrap();
@@ -302,7 +305,7 @@ fn cut_host_lets_go_before_another_takes() {
     });
 }
 
-fn killed_daemon_disturbs_nothing() {
+fn killed_daemon_causes_no_outage() {
     on_stage(false, |stage| {
         let active = stage.active();
         let before_us = boot_us();
@@ -315,10 +318,10 @@ fn killed_daemon_disturbs_nothing() {
         let held = stage.lab.held(&active, VIP);
         assert!(
             held.len() == 1 && held[0].until_us.is_none(),
-            "the address went away: {held:?}"
+            "the address was removed: {held:?}"
         );
         let silence = stage.prober.record().silence(before_us, boot_us());
-        println!("longest silence {:.0} ms", silence.ms());
+        println!("longest outage {:.0} ms", silence.ms());
         assert!(silence.ms() < 1000.0);
     });
 }
@@ -335,7 +338,7 @@ fn frozen_daemon_is_fenced() {
 }
 
 /// Fencing is disabled, and the frozen daemon cannot stop anything itself.
-fn guard_stops_what_a_frozen_daemon_runs() {
+fn guard_stops_the_resources_of_a_frozen_daemon() {
     on_stage(true, |stage| {
         stage
             .cluster
@@ -345,13 +348,13 @@ fn guard_stops_what_a_frozen_daemon_runs() {
         let fault_us = boot_us();
         stage.cluster.signal_daemon(&active, Signal::STOP).unwrap();
         stage.taken_over(fault_us, &active);
-        assert!(stage.lab.is_on(&active), "nobody was to be fenced");
+        assert!(stage.lab.is_on(&active), "no host may be fenced");
         stage.never_twice();
     });
 }
 
 /// As above, but the daemon freezes before it has seen a start complete.
-fn guard_knows_what_was_just_started() {
+fn guard_stops_a_resource_that_was_just_started() {
     on_stage(true, |stage| {
         stage
             .cluster
@@ -379,12 +382,12 @@ fn guard_knows_what_was_just_started() {
         let fault_us = boot_us();
         stage.cluster.signal_daemon(&new, Signal::STOP).unwrap();
         stage.taken_over(fault_us, &new);
-        assert!(stage.lab.is_on(&new), "nobody was to be fenced");
+        assert!(stage.lab.is_on(&new), "no host may be fenced");
         stage.never_twice();
     });
 }
 
-fn last_of_three_stops() {
+fn last_host_stops_resources_without_quorum() {
     on_stage(false, |stage| {
         let active = stage.active();
         for host in stage.lab.names().iter().filter(|name| **name != active) {
@@ -400,9 +403,9 @@ fn last_of_three_stops() {
         };
         stage
             .cluster
-            .wait("the last host letting go", 30_000, gone)
+            .wait("the last host to release the address", 30_000, gone)
             .unwrap();
-        println!("let go after {} ms", (boot_us() - lost_us) / 1000);
+        println!("released after {} ms", (boot_us() - lost_us) / 1000);
         assert!(stage.lab.is_on(&active));
     });
 }
@@ -483,7 +486,7 @@ fn acknowledged_writes_survive_a_leader_change() {
             let found = xml.matches(&format!("name=\"{name}\"")).count();
             assert_eq!(
                 found, 1,
-                "{name} was acknowledged and is there {found} times"
+                "{name} was acknowledged and appears {found} times"
             );
         }
         let tally = xml.split("name=\"tally\" value=\"").nth(1).unwrap();
@@ -504,7 +507,7 @@ fn full_disk_makes_a_node_leave() {
             .into_iter()
             .find(|name| *name != active && *name != leader);
         let Some(victim) = victim else {
-            println!("every host but one has a part to play; the one that has none is missing");
+            println!("no host is both inactive and a follower; nothing to test");
             return;
         };
         // Replace the disk with a small one that has the same contents.
@@ -534,7 +537,7 @@ fn full_disk_makes_a_node_leave() {
             error.contains("space") || error.contains("disk"),
             "no clear error: {error}"
         );
-        assert_eq!(stage.active(), active, "the others go on");
+        assert_eq!(stage.active(), active, "the other hosts must be unaffected");
         // With free space again, the node rejoins without data loss.
         let free = format!("rm {disk}/filler; mount -o remount,size=200m {disk}");
         stage.cluster.run(&victim, &["sh", "-c", &free]).unwrap();

@@ -37,7 +37,11 @@ impl<'a> Talk<'a> {
         let is_ready = "for i in $(seq 100); do [ -S $0 ] && exit; sleep 0.05; done; exit 1";
         let argv = ["sh", "-c", is_ready, &control];
         let ready = lab.run(CLIENT, &argv, &[], Duration::from_secs(10));
-        assert_eq!(ready.unwrap().code, 0, "nobody holds connections");
+        assert_eq!(
+            ready.unwrap().code,
+            0,
+            "the connection client did not start"
+        );
         Some(Self {
             lab,
             program,

@@ -13,20 +13,20 @@ use crate::cluster::{Stage, on_file_systems};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
-        "disks::a_power_cut_takes_what_was_not_synced",
-        a_power_cut_takes_what_was_not_synced,
+        "disks::power_cut_loses_unsynced_data",
+        power_cut_loses_unsynced_data,
     ),
     (
-        "disks::who_writes_to_a_stopped_disk_waits",
-        who_writes_to_a_stopped_disk_waits,
+        "disks::writes_to_a_stalled_disk_block",
+        writes_to_a_stalled_disk_block,
     ),
     (
-        "disks::agents_state_is_gone_after_a_boot",
-        agents_state_is_gone_after_a_boot,
+        "disks::agent_state_is_cleared_at_boot",
+        agent_state_is_cleared_at_boot,
     ),
     (
-        "disks::nothing_is_left_of_a_killed_laboratory",
-        nothing_is_left_of_a_killed_laboratory,
+        "disks::killed_lab_leaves_no_loop_devices",
+        killed_lab_leaves_no_loop_devices,
     ),
 ];
 
@@ -55,7 +55,7 @@ fn restart(stage: &Stage<'_>, host: &str) {
     stage.cluster.await_all_online(60_000).unwrap();
 }
 
-fn a_power_cut_takes_what_was_not_synced() {
+fn power_cut_loses_unsynced_data() {
     on_file_systems(|stage| {
         let host = "host2";
         let write = "echo kept > $1/synced; sync $1/synced $1; echo lost > $1/lost; touch /tmp/here /run/here /dev/shm/here";
@@ -75,7 +75,7 @@ fn a_power_cut_takes_what_was_not_synced() {
     });
 }
 
-fn who_writes_to_a_stopped_disk_waits() {
+fn writes_to_a_stalled_disk_block() {
     on_file_systems(|stage| {
         let follower = stage.lab.names().into_iter().find(|h| *h != stage.leader());
         let host = follower.unwrap();
@@ -101,7 +101,7 @@ fn who_writes_to_a_stopped_disk_waits() {
 }
 
 /// The agent reports "running" for as long as its state file exists.
-fn agents_state_is_gone_after_a_boot() {
+fn agent_state_is_cleared_at_boot() {
     on_file_systems(|stage| {
         let (active, leader) = (stage.active(), stage.leader());
         let mut names = stage.lab.names().into_iter();
@@ -140,11 +140,15 @@ fn agents_state_is_gone_after_a_boot() {
             .collect();
         assert!(!logs.contains("is active on 2 nodes"), "{logs}");
         let probe = format!("state_monitor_0 on {host}: Not running");
-        assert_eq!(logs.matches(&probe).count(), 2, "before and after: {logs}");
+        assert_eq!(
+            logs.matches(&probe).count(),
+            2,
+            "expected one probe before and one after the boot: {logs}"
+        );
     });
 }
 
-fn nothing_is_left_of_a_killed_laboratory() {
+fn killed_lab_leaves_no_loop_devices() {
     let dir = tempfile::tempdir().unwrap();
     let name = dir.path().display().to_string();
     let ours = || {
@@ -169,10 +173,10 @@ fn nothing_is_left_of_a_killed_laboratory() {
     let until = Instant::now() + Duration::from_secs(120);
     while !said("Fault: ") {
         if demo.try_wait().unwrap().is_some() {
-            assert!(said("file system of its own"), "it ended");
-            return crate::skip("hosts can't have file systems of their own here");
+            assert!(said("file system of its own"), "the demo exited early");
+            return crate::skip("per-host file systems are not supported here");
         }
-        assert!(Instant::now() < until, "no fault");
+        assert!(Instant::now() < until, "the demo injected no fault");
         thread::sleep(Duration::from_millis(50));
     }
     // The other hosts' disks are stalled by now, or will be in a moment.

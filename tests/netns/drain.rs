@@ -11,13 +11,25 @@ use crate::vip::{agent, lab, shell};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
-        "drain::two_addresses_of_one_interface",
-        two_addresses_of_one_interface,
+        "drain::two_addresses_drain_on_one_interface",
+        two_addresses_drain_on_one_interface,
     ),
-    ("drain::nothing_hangs_on_the_watcher", nothing_hangs_on_it),
-    ("drain::moves_on_and_back", moves_on_and_back),
-    ("drain::real_server_of_a_cluster", real_server_of_a_cluster),
-    ("drain::moves_on_and_back_ipv6", moves_on_and_back_ipv6),
+    (
+        "drain::connections_survive_the_loss_of_the_watcher",
+        connections_survive_the_loss_of_the_watcher,
+    ),
+    (
+        "drain::connections_survive_repeated_moves",
+        connections_survive_repeated_moves,
+    ),
+    (
+        "drain::real_server_is_drained_and_restored",
+        real_server_is_drained_and_restored,
+    ),
+    (
+        "drain::connections_survive_repeated_moves_ipv6",
+        connections_survive_repeated_moves_ipv6,
+    ),
 ];
 
 const HOSTS: [&str; 3] = ["host1", "host2", "host3"];
@@ -70,7 +82,7 @@ fn until_gone(lab: &Lab, host: &str, ip: &str) {
 
 /// Two addresses drain at once. Whichever finishes first, the old host must still not answer ARP
 /// for the other.
-fn two_addresses_of_one_interface() {
+fn two_addresses_drain_on_one_interface() {
     let lab = lab(3);
     let Some(talk) = Talk::begin(&lab, &HOSTS) else {
         return;
@@ -112,7 +124,7 @@ fn two_addresses_of_one_interface() {
 
 /// The new host's own connections survive the loss of the process that monitors the old host,
 /// however long they are idle.
-fn nothing_hangs_on_it() {
+fn connections_survive_the_loss_of_the_watcher() {
     let lab = lab(3);
     let Some(talk) = Talk::begin(&lab, &HOSTS) else {
         return;
@@ -137,13 +149,13 @@ fn nothing_hangs_on_it() {
     assert!(!left.contains("systole_drain"), "{left}");
 }
 
-fn moves_on_and_back() {
+fn connections_survive_repeated_moves() {
     let lab = lab(3);
     moves(&lab, "10.77.0.100", &parameters("10.77.0.100", 60));
 }
 
 /// The kernel's duplicate address detection runs during the moves and finds no duplicate.
-fn moves_on_and_back_ipv6() {
+fn connections_survive_repeated_moves_ipv6() {
     let lab = lab(3);
     for (host, number) in [&HOSTS[..], &[CLIENT]].concat().iter().zip(1..) {
         let line = format!("ip addr add fd77::{number}/64 dev eth0 nodad");
@@ -180,7 +192,7 @@ fn moves(lab: &Lab, ip: &str, vip: &str) {
 }
 
 /// Drains a real server behind a virtual server and puts it back, on a running cluster.
-fn real_server_of_a_cluster() {
+fn real_server_is_drained_and_restored() {
     let lab = lab(3);
     let Some(talk) = Talk::begin(&lab, &["host2", "host3"]) else {
         return;
@@ -220,9 +232,13 @@ fn real_server_of_a_cluster() {
     let set = [&param[..], &["set", "drained", "10.77.0.2:80"]].concat();
     cluster.crm("host3", &set).unwrap();
     until("new connections avoid the server", "host3=4");
-    assert_eq!(talk.ask("old"), both, "established ones go on");
+    assert_eq!(
+        talk.ask("old"),
+        both,
+        "established connections must survive"
+    );
     let delete = [&param[..], &["delete", "drained"]].concat();
     cluster.crm("host3", &delete).unwrap();
-    until("the server is back", "host2=2 host3=2");
+    until("the server to be restored", "host2=2 host3=2");
     assert_eq!(talk.ask("old"), both);
 }

@@ -13,8 +13,8 @@ use crate::balance::{SECOND, agent_with, nginx, shell};
 use crate::vip::lab;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "failures::each_is_noticed_when_the_rules_say",
-    each_is_noticed_when_the_rules_say,
+    "health_checks::failures_are_detected_at_the_documented_times",
+    failures_are_detected_at_the_documented_times,
 )];
 
 const TIMES: &str =
@@ -110,10 +110,10 @@ fn once(told: &[(String, f64)], what: &str, from: f64, to: f64, faults: &mut Vec
     let found = told.iter().filter(|(said, _)| said == what);
     let times: Vec<f64> = found.map(|(_, after)| *after).collect();
     let is_right = matches!(times[..], [after] if (from..=to).contains(&after));
-    println!("{what:<20} {times:.2?}, due within {from:.1} and {to:.1} s");
+    println!("{what:<20} {times:.2?}, due between {from:.1} and {to:.1} s");
     if !is_right {
         faults.push(format!(
-            "{what}: {times:.2?} is not once within {from:.1} and {to:.1} s"
+            "{what}: expected once between {from:.1} and {to:.1} s, got {times:.2?}"
         ));
     }
 }
@@ -129,7 +129,7 @@ fn wait(seconds: f64) {
     std::thread::sleep(Duration::from_secs_f64(seconds));
 }
 
-fn each_is_noticed_when_the_rules_say() {
+fn failures_are_detected_at_the_documented_times() {
     for program in [
         "/usr/sbin/nginx",
         "/usr/sbin/nft",
@@ -220,7 +220,7 @@ fn each_is_noticed_when_the_rules_say() {
     let said = told(&dir, begun);
     once(&said, "first up", 0.0, PAUSE + SLACK, &mut faults);
     once(&said, "quorum up", 0.0, SLACK, &mut faults);
-    assert_eq!(said.len(), 2, "nobody else changed: {said:?}");
+    assert_eq!(said.len(), 2, "no other server may change state: {said:?}");
 
     // Trigger all failure kinds at once, and kill one of the three.
     let broken = now();

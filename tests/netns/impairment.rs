@@ -13,12 +13,12 @@ use crate::writer::Writer;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
-        "rough::a_rough_cable_does_what_it_says",
-        a_rough_cable_does_what_it_says,
+        "impairment::impairments_take_effect",
+        impairments_take_effect,
     ),
     (
-        "rough::a_cluster_lives_with_a_rough_cable",
-        a_cluster_lives_with_a_rough_cable,
+        "impairment::cluster_tolerates_an_impaired_link",
+        cluster_tolerates_an_impaired_link,
     ),
 ];
 
@@ -27,7 +27,7 @@ const CLIENT: &str = "client";
 /// Accepted probe rate. The client sends 200 per second if it gets enough CPU.
 const ASKED: std::ops::RangeInclusive<usize> = 80..=220;
 
-fn a_rough_cable_does_what_it_says() {
+fn impairments_take_effect() {
     on_stage_of(3, false, |stage| {
         let answers_in_2_s = |how: Option<Rough>| {
             match how {
@@ -42,7 +42,7 @@ fn a_rough_cable_does_what_it_says() {
             heard.values().sum::<usize>() / 2
         };
         let good = answers_in_2_s(None);
-        assert!(ASKED.contains(&good), "{good} answers a second");
+        assert!(ASKED.contains(&good), "{good} replies per second");
         let lost = answers_in_2_s(Some(Rough::Lost { percent: 50 }));
         assert!(
             lost * 10 > good * 2 && lost * 10 < good * 8,
@@ -63,18 +63,18 @@ fn a_rough_cable_does_what_it_says() {
             ahead_percent: 0,
         };
         let late = answers_in_2_s(Some(how));
-        assert!(ASKED.contains(&late), "{late} answers a second");
+        assert!(ASKED.contains(&late), "{late} replies per second");
         let silence = stage.prober.record().silence(late_us, boot_us());
         assert!(silence.ms() >= 390.0, "{} ms", silence.ms());
         let again = answers_in_2_s(None);
-        assert!(ASKED.contains(&again), "{again} answers a second");
+        assert!(ASKED.contains(&again), "{again} replies per second");
         println!(
-            "answers a second: {good}; lost: {lost}, twice: {twice}, narrow: {narrow}, late: {late}"
+            "replies per second: {good}; lost: {lost}, twice: {twice}, narrow: {narrow}, late: {late}"
         );
     });
 }
 
-fn a_cluster_lives_with_a_rough_cable() {
+fn cluster_tolerates_an_impaired_link() {
     on_stage_of(3, false, |stage| {
         let leader = stage.leader();
         let others = stage.lab.names().into_iter().filter(|name| *name != leader);
@@ -103,14 +103,14 @@ fn a_cluster_lives_with_a_rough_cable() {
                 let news = log.lines().filter(|line| !line.contains("nothing to do"));
                 let news: Vec<&str> = news.collect();
                 let end = &news[news.len().saturating_sub(20)..];
-                println!("{rough} was fenced; {leader} says:\n{}", end.join("\n"));
+                println!("{rough} was fenced; log of {leader}:\n{}", end.join("\n"));
                 stage.lab.boot(rough).unwrap();
                 stage.cluster.start_daemon(rough).unwrap();
             }
             stage.cluster.await_all_online(30_000).unwrap();
             let written = writer.stop();
             println!(
-                "{how} on the cable of a follower: {} writes, {} without an answer, the longest gap {:?}, term {} -> {}",
+                "{how} on a follower's link: {} writes, {} without an answer, the longest gap {:?}, term {} -> {}",
                 written.acknowledged,
                 written.failed.len(),
                 written.gap,

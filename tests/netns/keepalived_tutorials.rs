@@ -17,20 +17,29 @@ use crate::cluster::lab_of;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
-        "tutorials::a_web_server_and_its_check",
-        a_web_server_and_its_check,
+        "keepalived_tutorials::web_server_with_a_track_script",
+        web_server_with_a_track_script,
     ),
     (
-        "tutorials::balancers_that_translate",
-        balancers_that_translate,
+        "keepalived_tutorials::load_balancers_with_nat",
+        load_balancers_with_nat,
     ),
-    ("tutorials::balancers_that_route", balancers_that_route),
     (
-        "tutorials::two_that_back_each_other",
-        two_that_back_each_other,
+        "keepalived_tutorials::load_balancers_with_direct_routing",
+        load_balancers_with_direct_routing,
     ),
-    ("tutorials::unicast_with_programs", unicast_with_programs),
-    ("tutorials::a_database_that_waits", a_database_that_waits),
+    (
+        "keepalived_tutorials::active_active_pair",
+        active_active_pair,
+    ),
+    (
+        "keepalived_tutorials::unicast_with_notify_scripts",
+        unicast_with_notify_scripts,
+    ),
+    (
+        "keepalived_tutorials::database_with_a_preempt_delay",
+        database_with_a_preempt_delay,
+    ),
 ];
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -204,7 +213,7 @@ impl<'a> Client<'a> {
             before = *at;
         }
         println!(
-            "{}: {event}: {who} answers, after {:.1} s of silence",
+            "{}: {event}: {who} answers, after an outage of {:.1} s",
             self.what,
             silence as f64 / 1000.0
         );
@@ -222,7 +231,7 @@ fn other(host: &str) -> &'static str {
     if host == "host1" { "host2" } else { "host1" }
 }
 
-fn a_web_server_and_its_check() {
+fn web_server_with_a_track_script() {
     let Some(lab) = stage(3, false) else { return };
     let first = serve(&lab, "host1", "nginx");
     serve(&lab, "host2", "nginx");
@@ -265,7 +274,7 @@ fn balanced(client: &Client<'_>, servers: [Job; 2]) {
     client.sees("the balancer is lost", crash, &[then], 10 * SECOND);
 }
 
-fn balancers_that_translate() {
+fn load_balancers_with_nat() {
     let Some(lab) = stage(5, true) else { return };
     for host in ["host1", "host2"] {
         shell(&lab, host, "echo 1 > /proc/sys/net/ipv4/ip_forward");
@@ -290,7 +299,7 @@ fn balancers_that_translate() {
     balanced(&client, servers);
 }
 
-fn balancers_that_route() {
+fn load_balancers_with_direct_routing() {
     let Some(lab) = stage(5, false) else { return };
     let servers = ["host4", "host5"].map(|host| {
         let lines = "echo 1 > /proc/sys/net/ipv4/conf/all/arp_ignore && echo 2 > /proc/sys/net/ipv4/conf/all/arp_announce && \
@@ -308,7 +317,7 @@ fn balancers_that_route() {
     balanced(&client, servers);
 }
 
-fn two_that_back_each_other() {
+fn active_active_pair() {
     let Some(lab) = stage(3, false) else { return };
     let first = serve(&lab, "host1", "haproxy");
     serve(&lab, "host2", "haproxy");
@@ -332,7 +341,7 @@ fn two_that_back_each_other() {
     one.hears(&["host1"], SECOND);
 }
 
-fn unicast_with_programs() {
+fn unicast_with_notify_scripts() {
     let Some(lab) = stage(3, false) else { return };
     for host in ["host1", "host2"] {
         serve(&lab, host, "nginx");
@@ -352,7 +361,7 @@ fn unicast_with_programs() {
         ("10.132.0.50/32", "10.77.0.50/32"),
     ];
     let cluster = imported(&lab, "unicast", &changes);
-    let client = Client::of(&cluster, "unicast and programs", "10.77.0.50:80");
+    let client = Client::of(&cluster, "unicast with notify scripts", "10.77.0.50:80");
     client.hears(&["host1"], 30 * SECOND);
     let told = |host: &str, what: &str| {
         let said = || shell(&lab, host, "cat /run/notified || true");
@@ -378,7 +387,7 @@ fn unicast_with_programs() {
     told("host2", "master\nbackup\nmaster");
 }
 
-fn a_database_that_waits() {
+fn database_with_a_preempt_delay() {
     let Some(lab) = stage(3, false) else { return };
     let mut servers = ["host1", "host2"].map(|host| serve(&lab, host, "mysqld"));
     let down = program(
@@ -394,7 +403,7 @@ fn a_database_that_waits() {
         ("192.168.10.", "10.77.0."),
     ];
     let cluster = imported(&lab, "database", &changes);
-    let client = Client::of(&cluster, "a database that waits", "10.77.0.90:3306");
+    let client = Client::of(&cluster, "a database pair", "10.77.0.90:3306");
     let first = client.hears(&["host1", "host2"], 40 * SECOND);
     let second = other(&first);
     let at = usize::from(first == "host2");

@@ -7,8 +7,8 @@ use systole::demo::lab::{CLIENT, Lab};
 use crate::cluster::lab_of;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "login::people_and_programs_come_from_another_machine",
-    people_and_programs_come_from_another_machine,
+    "login::browsers_and_api_clients_log_in_remotely",
+    browsers_and_api_clients_log_in_remotely,
 )];
 
 /// A web client outside the cluster, with its CA file and cookie jar.
@@ -53,9 +53,9 @@ impl Visitor<'_> {
 
 const LIMIT: std::time::Duration = std::time::Duration::from_secs(30);
 
-fn people_and_programs_come_from_another_machine() {
+fn browsers_and_api_clients_log_in_remotely() {
     if !std::path::Path::new("/usr/bin/curl").exists() {
-        return crate::skip("there is no curl");
+        return crate::skip("curl is not installed");
     }
     let lab = lab_of(3, true);
     let cluster = Cluster::found(&lab, None).unwrap();
@@ -91,7 +91,7 @@ fn people_and_programs_come_from_another_machine() {
         lab.names().iter().all(open)
     };
     cluster
-        .wait("the page on all hosts", 30_000, pages)
+        .wait("the web server on all hosts", 30_000, pages)
         .unwrap();
     let ca = visitor.token("host2", &["--authority"]);
     std::fs::write(visitor.file("systole-page.pem"), ca + "\n").unwrap();
@@ -102,7 +102,7 @@ fn people_and_programs_come_from_another_machine() {
         let knows = |host: &String| visitor.browse(&at(host, "/nodes")).1 == "303";
         lab.names().iter().all(knows)
     };
-    cluster.wait("one authority", 30_000, known).unwrap();
+    cluster.wait("a common web CA", 30_000, known).unwrap();
 
     // W1: a login link works only once.
     let (text, status) = visitor.browse(&at("host1", "/nodes"));
@@ -150,7 +150,7 @@ fn people_and_programs_come_from_another_machine() {
             told.contains("\"quorate\": false") || told.contains("\"quorate\":false")
         })
     };
-    cluster.wait("host3 is alone", 30_000, alone).unwrap();
+    cluster.wait("host3 to lose quorum", 30_000, alone).unwrap();
     let (text, status) = visitor.browse(&visitor.link("host3"));
     assert_eq!(status, "200", "{text}");
     let (text, status) = visitor.browse(&at("host3", "/"));

@@ -12,8 +12,8 @@ use crate::cluster::{Stage, on_stage_of};
 mod lines;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "metrics::an_outage_is_what_the_client_saw",
-    an_outage_is_what_the_client_saw,
+    "metrics::outage_metric_matches_the_client",
+    outage_metric_matches_the_client,
 )];
 
 const EXPORTER: &str = "/usr/bin/ha_cluster_exporter";
@@ -34,7 +34,7 @@ fn value(text: &str, name: &str) -> f64 {
     value.unwrap_or_else(|| panic!("{name} is not in\n{text}"))
 }
 
-fn an_outage_is_what_the_client_saw() {
+fn outage_metric_matches_the_client() {
     on_stage_of(3, false, |stage| {
         let (lab, cluster) = (stage.lab, stage.cluster);
         let program = lab.program().display().to_string();
@@ -75,7 +75,7 @@ fn an_outage_is_what_the_client_saw() {
 /// Compares our metrics with those of ha_cluster_exporter while a host is down.
 fn as_the_exporter_says(stage: &Stage<'_>, host: &str) {
     if !std::path::Path::new(EXPORTER).exists() {
-        return crate::skip("there is no ha_cluster_exporter");
+        return crate::skip("ha_cluster_exporter is not installed");
     }
     let (lab, cluster) = (stage.lab, stage.cluster);
     let tools = lab.disk(host).join("exported");
@@ -102,7 +102,7 @@ fn as_the_exporter_says(stage: &Stage<'_>, host: &str) {
         *told.borrow_mut() = now;
         same
     };
-    if cluster.wait("the same", 30_000, same).is_err() {
+    if cluster.wait("matching metrics", 30_000, same).is_err() {
         let told = told.borrow();
         panic!("{} lines, and these differ:\n{}", told.0, told.1.join("\n"));
     }

@@ -11,16 +11,16 @@ use crate::writer::{Writer, Written};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
-        "paths::one_network_lost_disturbs_nothing",
-        one_network_lost_disturbs_nothing,
+        "paths::losing_one_network_causes_no_failover",
+        losing_one_network_causes_no_failover,
     ),
     (
-        "paths::both_networks_lost_are_a_lost_host",
-        both_networks_lost_are_a_lost_host,
+        "paths::losing_both_networks_causes_a_failover",
+        losing_both_networks_causes_a_failover,
     ),
     (
-        "paths::a_second_network_is_added_while_all_runs",
-        a_second_network_is_added_while_all_runs,
+        "paths::second_network_is_added_online",
+        second_network_is_added_online,
     ),
 ];
 
@@ -68,7 +68,7 @@ pub(crate) fn undisturbed(
     let last = held.last().unwrap();
     assert!(
         last.until_us.is_none() && last.from_us < since_us,
-        "the address went away: {held:?}"
+        "the address was removed: {held:?}"
     );
     let silence = stage.prober.record().silence(since_us, boot_us());
     assert!(
@@ -83,12 +83,12 @@ pub(crate) fn nothing_lost(written: &Written) {
     assert!(written.acknowledged > 20, "{}", written.acknowledged);
     assert_eq!(
         written.acknowledged, written.counted,
-        "acknowledged and there"
+        "every acknowledged write must be applied once"
     );
     assert!(written.gap < GAP, "no write for {:?}", written.gap);
 }
 
-fn one_network_lost_disturbs_nothing() {
+fn losing_one_network_causes_no_failover() {
     on_two_networks(|stage| {
         all_paths_up(stage);
         let leader = stage.leader();
@@ -142,7 +142,7 @@ fn one_network_lost_disturbs_nothing() {
     });
 }
 
-fn both_networks_lost_are_a_lost_host() {
+fn losing_both_networks_causes_a_failover() {
     on_two_networks(|stage| {
         all_paths_up(stage);
         let active = stage.active();
@@ -164,7 +164,7 @@ fn both_networks_lost_are_a_lost_host() {
     });
 }
 
-fn a_second_network_is_added_while_all_runs() {
+fn second_network_is_added_online() {
     on_stage_of(3, true, |stage| {
         let leader = stage.leader();
         let term = status(stage, &leader)["term"].clone();

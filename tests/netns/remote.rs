@@ -1,5 +1,5 @@
-//! Three real daemons, and a fourth host that is no member: `systole remote`. What runs there is started, watched and asked
-//! from over the connection; a host of the connection that loses its power takes nothing with it.
+//! Three real daemons, and a fourth host that runs `systole remote`. Its resources are started and
+//! monitored over the connection, and survive a power cut of the member that hosts the connection.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
@@ -10,26 +10,29 @@ use systole::demo::cluster::Cluster;
 use systole::demo::lab::{Job, Lab, Plan};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
-    ("remote::runs_what_a_node_runs", runs_what_a_node_runs),
+    (
+        "remote::runs_and_recovers_resources",
+        runs_and_recovers_resources,
+    ),
     (
         "remote::without_fencing_nothing_runs_twice",
         without_fencing_nothing_runs_twice,
     ),
     (
-        "remote::short_interruption_fences_nobody",
-        short_interruption_fences_nobody,
+        "remote::short_interruption_causes_no_fencing",
+        short_interruption_causes_no_fencing,
     ),
     ("remote::dead_node_is_fenced_once", dead_node_is_fenced_once),
     (
-        "remote::guest_in_a_virtual_machine",
-        guest_in_a_virtual_machine,
+        "remote::guest_node_in_a_virtual_machine",
+        guest_node_in_a_virtual_machine,
     ),
 ];
 
 const REMOTE: &str = "host4";
 const MEMBERS: [&str; 3] = ["host1", "host2", "host3"];
 
-/// An agent that asks as agents do: who am I, and please remember.
+/// An agent that calls the cluster tools to get its node name and set an attribute.
 const ASKS: &str = r#"#!/bin/sh
 state="$HA_RSCTMP/asks.state"
 case "$1" in
@@ -102,7 +105,7 @@ impl Stage<'_> {
             .systole("host1", &["token", "--remote", REMOTE]);
         let token = token.unwrap().trim().to_owned();
         self.run(REMOTE, &[&self.program(), "remote", "join", &token]);
-        // Agents are where a daemon puts them.
+        // Install the agents where a daemon would.
         std::fs::create_dir_all(self.lab.disk(REMOTE).join("agents/ocf/systole")).unwrap();
     }
 
@@ -117,7 +120,7 @@ impl Stage<'_> {
         self.cluster.anywhere(&["status"]).unwrap_or_default()
     }
 
-    /// Where a resource is started.
+    /// Returns the node on which a resource is started.
     fn place(&self, rsc: &str) -> Option<String> {
         let status = self.status();
         let line = status.lines().find(|line| {
@@ -135,20 +138,20 @@ impl Stage<'_> {
         self.cluster.wait(&what, 60_000, there).unwrap();
     }
 
-    /// The state file of a Dummy.
+    /// Returns the state file of a Dummy resource.
     fn state(&self, rsc: &str, host: &str) -> PathBuf {
         let name = format!("run/rsctmp/systole-Dummy-{rsc}.state");
         self.lab.disk(host).join(name)
     }
 
-    /// Breaks a Dummy, and waits until it is started again where it was.
+    /// Makes a Dummy resource fail, and waits until it is restarted on the same node.
     fn recovers(&self, rsc: &str, host: &str) -> f64 {
         let state = self.state(rsc, host);
         let begun = boot_us();
         std::fs::remove_file(&state).unwrap();
         let back = || state.exists();
         self.cluster
-            .wait("recovery on the spot", 30_000, back)
+            .wait("recovery on the same node", 30_000, back)
             .unwrap();
         self.await_place(rsc, host);
         (boot_us() - begun) as f64 / 1000.0
@@ -171,7 +174,7 @@ impl Stage<'_> {
 const CONNECTION: &str = "primitive host4 ocf:pacemaker:remote params server=IP op monitor interval=10s timeout=10s op start interval=0 timeout=15s\n";
 
 // rules/cluster §14.5
-fn runs_what_a_node_runs() {
+fn runs_and_recovers_resources() {
     on_stage(|stage| {
         let asks = "primitive asks ocf:systole:asks op monitor interval=10s\n\
                     location asks-there asks inf: host4\n";
@@ -201,8 +204,8 @@ fn runs_what_a_node_runs() {
         assert_eq!(stage.tool(REMOTE, &["crm_node", "-n"]).trim(), REMOTE);
         println!("recovered after {:.0} ms", stage.recovers("d", REMOTE));
 
-        // The cluster's authority is replaced: the remote node gets a certificate of the new one over the connection, and who
-        // connects next believes no other.
+        // Rotate the cluster CA. The remote node gets a new certificate over the connection, and
+        // the next member to connect trusts only the new CA.
         let pair = stage.lab.disk(REMOTE).join("remote.pem");
         let former = std::fs::read(&pair).unwrap();
         let rotate = ["cluster", "rotate-certificate", "--authority"];
@@ -213,7 +216,7 @@ fn runs_what_a_node_runs() {
             .wait("another certificate", 30_000, renewed)
             .unwrap();
 
-        // The host of the connection loses its power: what runs on the remote node does not notice.
+        // The member that hosts the connection loses power; remote resources are unaffected.
         let host = stage.place(REMOTE).unwrap();
         let before = std::fs::metadata(stage.state("d", REMOTE)).unwrap();
         let begun = boot_us();
@@ -221,7 +224,7 @@ fn runs_what_a_node_runs() {
         let moved = || stage.place(REMOTE).is_some_and(|now| now != host);
         stage
             .cluster
-            .wait("the connection elsewhere", 60_000, moved)
+            .wait("the connection to move", 60_000, moved)
             .unwrap();
         println!(
             "connection moved after {:.0} ms",
@@ -233,18 +236,18 @@ fn runs_what_a_node_runs() {
         assert_eq!(
             (before.ino(), before.mtime(), before.mtime_nsec()),
             (after.ino(), after.mtime(), after.mtime_nsec()),
-            "it was not touched"
+            "the resource must not be restarted"
         );
-        // It is still watched, and the new host hears of it.
+        // The resource is still monitored, and the new connection host receives its failure.
         println!("recovered after {:.0} ms", stage.recovers("d", REMOTE));
 
-        // The remote node itself: fenced, and only then recovered.
+        // The remote node itself fails: it is fenced before its resources are recovered.
         let begun = boot_us();
         stage.lab.crash(REMOTE).unwrap();
         let elsewhere = || stage.place("d").is_some_and(|now| now != REMOTE);
         stage
             .cluster
-            .wait("the Dummy elsewhere", 60_000, elsewhere)
+            .wait("the resource to move", 60_000, elsewhere)
             .unwrap();
         println!(
             "recovered elsewhere after {:.0} ms",
@@ -266,19 +269,22 @@ fn without_fencing_nothing_runs_twice() {
             .cluster
             .wait("the remote node offline", 60_000, gone)
             .unwrap();
-        // Longer than the connection is tried on all members.
+        // Wait until reconnecting has failed on all members.
         std::thread::sleep(Duration::from_secs(50));
-        assert!(stage.state("d", REMOTE).exists(), "it goes on");
+        assert!(
+            stage.state("d", REMOTE).exists(),
+            "the resource must keep running"
+        );
         for host in MEMBERS {
             assert!(!stage.state("d", host).exists(), "{}", stage.status());
         }
-        // A person switches it off, and says so.
+        // An operator powers the node off and confirms it.
         stage.lab.crash(REMOTE).unwrap();
         stage.tool("host1", &["stonith_admin", "--confirm", REMOTE]);
         let elsewhere = || MEMBERS.iter().any(|host| stage.state("d", host).exists());
         stage
             .cluster
-            .wait("the Dummy elsewhere", 30_000, elsewhere)
+            .wait("the resource to move", 30_000, elsewhere)
             .unwrap();
     });
 }
@@ -308,7 +314,7 @@ fn dead_node_is_fenced_once() {
     });
 }
 
-fn short_interruption_fences_nobody() {
+fn short_interruption_causes_no_fencing() {
     on_stage(|stage| {
         stage.load(true, CONNECTION);
         stage.await_place("d", REMOTE);
@@ -326,8 +332,8 @@ fn short_interruption_fences_nobody() {
     });
 }
 
-/// A Dummy stands for the virtual machine.
-fn guest_in_a_virtual_machine() {
+/// A Dummy resource simulates the virtual machine.
+fn guest_node_in_a_virtual_machine() {
     on_stage(|stage| {
         let guest = "primitive vm ocf:systole:Dummy op monitor interval=1s \
                      meta remote-node=host4 remote-addr=IP remote-connect-timeout=15s\n";

@@ -12,20 +12,20 @@ use systole::demo::lab::Lab;
 use crate::cluster::{Stage, on_stage_of};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "machines::chaos_breaks_a_cluster_that_is_there",
-    chaos_breaks_a_cluster_that_is_there,
+    "remote_chaos::injects_faults_into_an_existing_cluster",
+    injects_faults_into_an_existing_cluster,
 )];
 
-fn chaos_breaks_a_cluster_that_is_there() {
+fn injects_faults_into_an_existing_cluster() {
     for program in ["nft", "nsenter"] {
         if Command::new(program).arg("--version").output().is_err() {
-            return crate::skip(&format!("there is no program {program}"));
+            return crate::skip(&format!("{program} is not installed"));
         }
     }
     on_stage_of(3, false, |stage| {
         let reach = way(stage.lab);
         for host in stage.lab.names() {
-            open_door(stage.lab, &host);
+            start_nsenter_target(stage.lab, &host);
         }
         let report = chaos(
             stage,
@@ -57,7 +57,7 @@ fn chaos_breaks_a_cluster_that_is_there() {
 fn way(lab: &Lab) -> String {
     let path = lab.dir().join("enter");
     let script = format!(
-        "#!/bin/sh\nhost=$1; shift\nexec nsenter -t \"$(cat {0}/$host.door)\" -m -n -p env SYSTOLE_DIR={0}/$host/disk \"$@\"\n",
+        "#!/bin/sh\nhost=$1; shift\nexec nsenter -t \"$(cat {0}/$host.target)\" -m -n -p env SYSTOLE_DIR={0}/$host/disk \"$@\"\n",
         lab.dir().display()
     );
     fs::write(&path, script).unwrap();
@@ -66,7 +66,7 @@ fn way(lab: &Lab) -> String {
 }
 
 /// Starts a process in the host for `nsenter` to target.
-fn open_door(lab: &Lab, host: &str) {
+fn start_nsenter_target(lab: &Lab, host: &str) {
     let mark = format!("86400.{}", host.trim_start_matches("host"));
     lab.start(host, "door", &["sleep", &mark], &[]).unwrap();
     // Poll, because the new process may not have called exec yet.
@@ -74,11 +74,11 @@ fn open_door(lab: &Lab, host: &str) {
     let pid = loop {
         match process_of(&format!("sleep\0{mark}\0")) {
             Some(pid) => break pid,
-            None => assert!(Instant::now() < until, "{host} has no door"),
+            None => assert!(Instant::now() < until, "{host} has no process for nsenter"),
         }
         thread::sleep(Duration::from_millis(10));
     };
-    fs::write(lab.dir().join(format!("{host}.door")), pid).unwrap();
+    fs::write(lab.dir().join(format!("{host}.target")), pid).unwrap();
 }
 
 fn process_of(line: &str) -> Option<String> {
@@ -115,7 +115,7 @@ fn chaos(stage: &Stage<'_>, reach: &str, words: &[&str]) -> String {
             if !stage.lab.is_on(&host) {
                 thread::sleep(Duration::from_millis(500));
                 stage.lab.boot(&host).unwrap();
-                open_door(stage.lab, &host);
+                start_nsenter_target(stage.lab, &host);
                 stage.cluster.start_daemon(&host).unwrap();
             }
             let daemon = stage.cluster.daemon(&host);

@@ -3,11 +3,11 @@
 use crate::cluster::{Stage, on_stage_of};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "report::every_host_adds_its_part_and_the_lost_one_is_named",
-    every_host_adds_its_part_and_the_lost_one_is_named,
+    "report::collects_from_all_hosts_and_names_the_missing_one",
+    collects_from_all_hosts_and_names_the_missing_one,
 )];
 
-fn every_host_adds_its_part_and_the_lost_one_is_named() {
+fn collects_from_all_hosts_and_names_the_missing_one() {
     on_stage_of(3, false, |stage| {
         let Stage { lab, cluster, .. } = stage;
         let secret = "primitive p ocf:systole:Dummy params passwd=hunter2";

@@ -15,8 +15,8 @@ use systole::demo::lab::Lab;
 use crate::cluster::lab_of;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "shared_disk::ends_who_obeys_its_slot_and_nobody_else",
-    ends_who_obeys_its_slot_and_nobody_else,
+    "sbd::fences_only_nodes_that_watch_their_slot",
+    fences_only_nodes_that_watch_their_slot,
 )];
 
 const SBD: &str = "/usr/sbin/sbd";
@@ -80,7 +80,10 @@ fn play_watchdog(lab: &Lab, host: &str, dog: &Path) -> Mono {
             lab.crash(host).unwrap();
             return Mono(fed + timeout);
         }
-        assert!(Mono::now() < until, "{host} goes on: {text}");
+        assert!(
+            Mono::now() < until,
+            "{host} still feeds its watchdog: {text}"
+        );
         thread::sleep(Duration::from_millis(20));
     }
 }
@@ -110,17 +113,17 @@ fn let_it_obey(cluster: &Cluster<'_>, host: &str, disk: &SharedDisk) -> PathBuf 
     dog
 }
 
-fn ends_who_obeys_its_slot_and_nobody_else() {
+fn fences_only_nodes_that_watch_their_slot() {
     for program in [SBD, "/usr/sbin/fence_sbd"] {
         if !Path::new(program).exists() {
             return crate::skip(&format!(
-                "there is no {program}: install sbd and fence-agents"
+                "{program} is missing: install sbd and fence-agents"
             ));
         }
     }
     let disk = match SharedDisk::make() {
         Ok(disk) => disk,
-        Err(why) => return crate::skip(&format!("there is no loop device: {why}")),
+        Err(why) => return crate::skip(&format!("no loop device is available: {why}")),
     };
     disk.sbd(&["-1", "2", "-4", "5", "create"]);
     let lab = lab_of(3, false);
@@ -135,7 +138,7 @@ fn ends_who_obeys_its_slot_and_nobody_else() {
     let dog = let_it_obey(&cluster, "host3", &disk);
     let obeys = || cib(&cluster).contains("sbd-disks=");
     cluster
-        .wait("word of host3 that it obeys", 20_000, obeys)
+        .wait("host3 to report that it watches its slot", 20_000, obeys)
         .unwrap();
     let slots = disk.sbd(&["list"]);
     assert!(
@@ -171,7 +174,10 @@ fn ends_who_obeys_its_slot_and_nobody_else() {
     thread::scope(|scope| {
         let fence = scope.spawn(|| cluster.crm("host1", &["node", "fence", "host3"]));
         play_watchdog(&lab, "host3", &dog);
-        assert!(!fence.is_finished(), "it was alive when it counted as dead");
+        assert!(
+            !fence.is_finished(),
+            "fencing was confirmed while the host was alive"
+        );
         fence.join().unwrap().unwrap();
     });
     let said = fs::read_to_string(&dog).unwrap();
@@ -197,7 +203,11 @@ fn ends_who_obeys_its_slot_and_nobody_else() {
     thread::sleep(Duration::from_secs(6));
     let fed = fs::read_to_string(&dog).unwrap();
     thread::sleep(Duration::from_secs(2));
-    assert_ne!(fs::read_to_string(&dog).unwrap(), fed, "nobody feeds it");
+    assert_ne!(
+        fs::read_to_string(&dog).unwrap(),
+        fed,
+        "the watchdog gets no keepalives"
+    );
     lab.cut("host3").unwrap();
     let cut = Mono::now();
     let reset = play_watchdog(&lab, "host3", &dog);

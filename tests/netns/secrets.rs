@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use crate::cluster::{Stage, on_stage_of};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "secrets::a_secret_reaches_all_hosts_and_later_the_one_that_was_away",
-    a_secret_reaches_all_hosts_and_later_the_one_that_was_away,
+    "secrets::secret_reaches_all_hosts_including_one_that_was_down",
+    secret_reaches_all_hosts_including_one_that_was_down,
 )];
 
-fn a_secret_reaches_all_hosts_and_later_the_one_that_was_away() {
+fn secret_reaches_all_hosts_including_one_that_was_down() {
     on_stage_of(3, false, |stage| {
         let Stage { lab, cluster, .. } = stage;
         cluster

@@ -10,20 +10,20 @@ use crate::cluster::{Stage, on_stage_of};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
-        "two_nodes::either_may_lose_its_power",
-        either_may_lose_its_power,
+        "two_nodes::either_node_may_lose_power",
+        either_node_may_lose_power,
     ),
     (
-        "two_nodes::of_two_that_are_cut_one_goes_on",
-        of_two_that_are_cut_one_goes_on,
+        "two_nodes::exactly_one_node_survives_a_partition",
+        exactly_one_node_survives_a_partition,
     ),
     (
-        "two_nodes::one_that_starts_alone_waits",
-        one_that_starts_alone_waits,
+        "two_nodes::node_that_starts_alone_waits_for_its_peer",
+        node_that_starts_alone_waits_for_its_peer,
     ),
     (
-        "two_nodes::one_that_leaves_is_not_fenced",
-        one_that_leaves_is_not_fenced,
+        "two_nodes::graceful_shutdown_causes_no_fencing",
+        graceful_shutdown_causes_no_fencing,
     ),
 ];
 
@@ -71,7 +71,7 @@ fn back(stage: &Stage<'_>, host: &str) {
     stage.never_twice();
 }
 
-fn either_may_lose_its_power() {
+fn either_node_may_lose_power() {
     on_two(false, |stage| {
         for leads in [true, false] {
             let leader = stage.leader();
@@ -96,19 +96,22 @@ fn either_may_lose_its_power() {
             let kept = stage.cluster.crm(&survivor, &show).unwrap();
             assert!(kept.contains(&lost), "{kept}");
             back(stage, &lost);
-            assert_eq!(stage.active(), survivor, "it stays where it is");
+            assert_eq!(stage.active(), survivor, "the address must not move back");
         }
     });
 }
 
 /// In the partition, both nodes can still reach the client and each other's power switch.
-fn of_two_that_are_cut_one_goes_on() {
+fn exactly_one_node_survives_a_partition() {
     on_two(true, |stage| {
         let active = stage.active();
         let fault_us = boot_us();
         stage.lab.cut_from_hosts(&active).unwrap();
         let one_is_off = || stage.lab.names().iter().any(|host| !stage.lab.is_on(host));
-        stage.cluster.wait("a shot", 30_000, one_is_off).unwrap();
+        stage
+            .cluster
+            .wait("one host to be fenced", 30_000, one_is_off)
+            .unwrap();
         thread::sleep(Duration::from_secs(3));
         let names = stage.lab.names();
         let (on, off): (Vec<String>, Vec<String>) =
@@ -119,7 +122,7 @@ fn of_two_that_are_cut_one_goes_on() {
         let alone = || phase(stage, winner) == "alone";
         stage
             .cluster
-            .wait("the winner alone", 30_000, alone)
+            .wait("the survivor to continue alone", 30_000, alone)
             .unwrap();
         if *loser == active {
             stage.taken_over(fault_us, loser);
@@ -127,10 +130,13 @@ fn of_two_that_are_cut_one_goes_on() {
         } else {
             let silence = stage.prober.record().silence(fault_us, boot_us());
             println!(
-                "{winner} went on with it: silence of {:.0} ms",
+                "{winner} kept the address: outage of {:.0} ms",
                 silence.ms()
             );
-            assert!(silence.ms() < 1_000.0, "what a winner runs goes on");
+            assert!(
+                silence.ms() < 1_000.0,
+                "the survivor's resources must keep running"
+            );
         }
         stage.never_twice();
         if *winner == active {
@@ -140,7 +146,7 @@ fn of_two_that_are_cut_one_goes_on() {
     });
 }
 
-fn one_that_starts_alone_waits() {
+fn node_that_starts_alone_waits_for_its_peer() {
     on_two(false, |stage| {
         let names = stage.lab.names();
         let [first, second] = &names[..] else {
@@ -155,13 +161,20 @@ fn one_that_starts_alone_waits() {
         stage.lab.boot(first).unwrap();
         stage.cluster.start_daemon(first).unwrap();
         let waits = || phase(stage, first) == "waiting";
-        stage.cluster.wait("its waiting", 30_000, waits).unwrap();
+        stage
+            .cluster
+            .wait("the node to wait for its peer", 30_000, waits)
+            .unwrap();
         thread::sleep(Duration::from_secs(5));
         assert!(waits());
         let status = stage.cluster.crm(first, &["cluster", "status"]).unwrap();
         let type_this = format!("crm cluster confirm-off {second}");
         assert!(status.contains(&type_this), "{status}");
-        assert_eq!(stage.prober.active(), None, "it runs nothing");
+        assert_eq!(
+            stage.prober.active(),
+            None,
+            "a waiting node must run no resources"
+        );
         let words = ["cluster", "confirm-off", second];
         stage.cluster.crm(first, &words).unwrap();
         assert_eq!(&stage.active(), first);
@@ -178,7 +191,7 @@ fn one_that_starts_alone_waits() {
     });
 }
 
-fn one_that_leaves_is_not_fenced() {
+fn graceful_shutdown_causes_no_fencing() {
     on_two(false, |stage| {
         let leaves = stage.active();
         let stays = other(stage, &leaves);
@@ -188,7 +201,7 @@ fn one_that_leaves_is_not_fenced() {
         let alone = || phase(stage, &stays) == "alone";
         stage
             .cluster
-            .wait("the other one alone", 30_000, alone)
+            .wait("the peer to continue alone", 30_000, alone)
             .unwrap();
         let shots = stage.lab.switch_log();
         assert!(shots.iter().all(|(at, _)| *at < begun_us), "{shots:?}");

@@ -16,14 +16,12 @@ use crate::released::{released, unpack_program};
 
 /// One scenario per release, because a process can build only one test network.
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
-    (
-        "upgrade::a_client_hardly_notices_an_upgrade_from_d1bc13c",
-        || upgrade_from("d1bc13c"),
-    ),
-    (
-        "upgrade::a_client_hardly_notices_an_upgrade_from_e8396a7",
-        || upgrade_from("e8396a7"),
-    ),
+    ("upgrade::rolling_upgrade_from_d1bc13c", || {
+        upgrade_from("d1bc13c")
+    }),
+    ("upgrade::rolling_upgrade_from_e8396a7", || {
+        upgrade_from("e8396a7")
+    }),
 ];
 
 /// Points the hosts' command `name` at another binary.
@@ -95,7 +93,9 @@ pub(crate) fn await_our_level(cluster: &Cluster<'_>) {
         let status: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
         status["more"]["level"]["now"] == Level::OURS.0
     };
-    cluster.wait("the level", 30_000, risen).unwrap();
+    cluster
+        .wait("the cluster level upgrade", 30_000, risen)
+        .unwrap();
     // Give the new kind of lease time to replace the old one.
     std::thread::sleep(Duration::from_secs(3));
 }
@@ -124,7 +124,7 @@ fn write_on(stage: &Stage<'_>, program: &Path, end: &AtomicBool) -> usize {
 fn check(stage: &Stage<'_>, written: usize) {
     let shown = stage.cluster.crm("host1", &["configure", "show"]).unwrap();
     let lost = (0..written).find(|i| !shown.contains(&format!("written-{i}=1")));
-    assert_eq!(lost, None, "acknowledged, and not there");
+    assert_eq!(lost, None, "an acknowledged write was lost");
     assert!(written > 20, "only {written} writes were acknowledged");
     assert_eq!(stage.lab.switch_log(), [], "a host was fenced");
     for host in stage.lab.names() {
@@ -135,10 +135,7 @@ fn check(stage: &Stage<'_>, written: usize) {
     }
     let record = stage.prober.record();
     let silence = record.silence(record.answers[0].at_us, boot_us());
-    println!(
-        "{written} writes, the longest silence {:.0} ms",
-        silence.ms()
-    );
+    println!("{written} writes, longest outage {:.0} ms", silence.ms());
     assert!(silence.ms() < 500.0, "{silence:?}\n{}", record.turns());
     // Use the kernels' record, because the client cannot distinguish a quick move and move back
     // from two holders.

@@ -12,15 +12,18 @@ use systole::demo::prober::Record;
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("vip::moves_in_milliseconds", moves_in_milliseconds),
     (
-        "vip::monitor_notices_what_is_gone",
-        monitor_notices_what_is_gone,
+        "vip::monitor_detects_a_missing_link_label_or_address",
+        monitor_detects_a_missing_link_label_or_address,
     ),
     (
         "vip::duplicate_address_is_refused",
         duplicate_address_is_refused,
     ),
     ("vip::ipv6", ipv6),
-    ("vip::lease_ends_with_its_node", lease_ends_with_its_node),
+    (
+        "vip::address_expires_without_daemon_and_guard",
+        address_expires_without_daemon_and_guard,
+    ),
 ];
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -114,7 +117,7 @@ fn moves_in_milliseconds() {
     assert_eq!(code(&lab, "host2", "start", vip), 0);
     let record = wait_for("host2");
     let silence = record.silence(before, systole::clock::boot_us());
-    println!("moved by hand: {:.1} ms of silence", silence.ms());
+    println!("moved manually: outage of {:.1} ms", silence.ms());
     assert!(
         record
             .taken_over(before, "host1")
@@ -124,7 +127,7 @@ fn moves_in_milliseconds() {
     assert_eq!(record.seen_twice(), 0);
     assert_eq!(lab.holders(VIP), ["host2"]);
     assert_eq!(lab.held_twice_us(VIP), 0);
-    assert!(!record.claims.is_empty(), "nobody answered who-has");
+    assert!(!record.claims.is_empty(), "no host replied to ARP requests");
     assert_eq!(code(&lab, "host1", "stop", vip), 0, "stop again");
     lab.crash("host2").unwrap();
     assert_eq!(lab.holders(VIP), [""; 0]);
@@ -132,7 +135,7 @@ fn moves_in_milliseconds() {
     assert_eq!(code(&lab, "host2", "monitor", vip), 7);
 }
 
-fn monitor_notices_what_is_gone() {
+fn monitor_detects_a_missing_link_label_or_address() {
     let lab = lab(1);
     let vip = "ip=10.77.0.100 iflabel=web";
     assert_eq!(code(&lab, "host1", "start", vip), 0);
@@ -159,7 +162,10 @@ fn monitor_notices_what_is_gone() {
     // The kernel takes up to a second to detect a carrier.
     let until = Instant::now() + Duration::from_secs(5);
     while code(&lab, "host1", "monitor", vip) != 0 {
-        assert!(Instant::now() < until, "the link is back, unnoticed");
+        assert!(
+            Instant::now() < until,
+            "the monitor did not detect the restored link"
+        );
         std::thread::sleep(Duration::from_millis(20));
     }
 
@@ -212,7 +218,11 @@ fn ipv6() {
         "{}",
         second.err
     );
-    assert_eq!(code(&lab, "host2", "monitor", vip), 7, "taken away again");
+    assert_eq!(
+        code(&lab, "host2", "monitor", vip),
+        7,
+        "the duplicate address must be removed"
+    );
     assert_eq!(code(&lab, "host1", "stop", vip), 0);
     assert_eq!(
         code(&lab, "host2", "start", &format!("{vip} nodad=true")),
@@ -223,7 +233,7 @@ fn ipv6() {
 
 /// The daemon and the guard are both killed, so no process can stop the address. It still expires
 /// with its lease.
-fn lease_ends_with_its_node() {
+fn address_expires_without_daemon_and_guard() {
     let lab = lab(3);
     let cluster = Cluster::found(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();
@@ -236,9 +246,13 @@ fn lease_ends_with_its_node() {
         .wait("the address", 20_000, || is_on("host1"))
         .unwrap();
     std::thread::sleep(5 * SECOND);
-    assert!(is_on("host1"), "it is renewed");
+    assert!(is_on("host1"), "the address lease must be renewed");
     let held = lab.held("host1", VIP);
-    assert_eq!(held.len(), 1, "without a gap: {held:?}");
+    assert_eq!(
+        held.len(),
+        1,
+        "the address must be held without a gap: {held:?}"
+    );
 
     let daemon = cluster.daemon("host1").and_then(|job| lab.pid(&job));
     let kill = format!(
@@ -248,9 +262,13 @@ fn lease_ends_with_its_node() {
     let begin = Instant::now();
     shell(&lab, "host1", &kill);
     let is_gone = || !lab.holders(VIP).contains(&"host1".to_owned());
-    cluster.wait("the address's end", 5_000, is_gone).unwrap();
+    cluster
+        .wait("the address to expire", 5_000, is_gone)
+        .unwrap();
     println!("gone after {:.1} s", begin.elapsed().as_secs_f64());
     let is_elsewhere = || matches!(lab.holders(VIP).as_slice(), [one] if one != "host1");
-    cluster.wait("it elsewhere", 30_000, is_elsewhere).unwrap();
+    cluster
+        .wait("the address to move", 30_000, is_elsewhere)
+        .unwrap();
     println!("on two hosts for {} ms", lab.held_twice_us(VIP) / 1000);
 }

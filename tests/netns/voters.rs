@@ -3,8 +3,8 @@
 use crate::cluster::{Stage, on_stage_of};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "voters::a_learner_votes_for_one_that_is_gone",
-    a_learner_votes_for_one_that_is_gone,
+    "voters::learner_replaces_a_lost_voter",
+    learner_replaces_a_lost_voter,
 )];
 
 /// Returns the node IDs of the voters, according to a host.
@@ -20,7 +20,7 @@ fn voters(stage: &Stage<'_>, host: &str) -> Vec<u64> {
         .collect()
 }
 
-fn a_learner_votes_for_one_that_is_gone() {
+fn learner_replaces_a_lost_voter() {
     on_stage_of(4, false, |stage| {
         let vote = |who: &[u64]| {
             let is_so = || voters(stage, "host1") == who;

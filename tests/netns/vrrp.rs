@@ -14,14 +14,26 @@ use crate::vip::lab;
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ("vrrp::is_moved_by_a_cluster", is_moved_by_a_cluster),
-    ("vrrp::takes_turns_with_keepalived", takes_turns),
-    ("vrrp::speaks_each_dialect", speaks_each_dialect),
+    (
+        "vrrp::fails_over_to_and_from_keepalived",
+        fails_over_to_and_from_keepalived,
+    ),
+    (
+        "vrrp::interoperates_in_every_protocol_variant",
+        interoperates_in_every_protocol_variant,
+    ),
     (
         "vrrp::silent_master_keeps_its_address",
         silent_master_keeps_its_address,
     ),
-    ("vrrp::cut_link_heals", cut_link_heals),
-    ("vrrp::frozen_speaker_lets_go", frozen_speaker_lets_go),
+    (
+        "vrrp::recovers_from_a_link_failure",
+        recovers_from_a_link_failure,
+    ),
+    (
+        "vrrp::address_of_a_frozen_speaker_expires",
+        address_of_a_frozen_speaker_expires,
+    ),
     ("vrrp::moves_within_the_cluster", moves_within_the_cluster),
     (
         "vrrp::clients_keep_the_virtual_mac",
@@ -115,7 +127,10 @@ fn ask_always(lab: &Lab) -> impl Fn() -> Record {
 pub(crate) fn until(what: &str, limit: Duration, mut is_so: impl FnMut() -> bool) {
     let end = Instant::now() + limit;
     while !is_so() {
-        assert!(Instant::now() < end, "waited {limit:?} in vain: {what}");
+        assert!(
+            Instant::now() < end,
+            "timed out after {limit:?} waiting for: {what}"
+        );
         std::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -133,11 +148,11 @@ fn answered_by(
         answers.last().is_some_and(|a| a.who == host) && lab.holders(VIP) == [host]
     });
     let silence = record().silence(since_us, systole::clock::boot_us());
-    println!("{what}: {:.0} ms of silence", silence.ms());
+    println!("{what}: outage of {:.0} ms", silence.ms());
     silence.ms()
 }
 
-fn takes_turns() {
+fn fails_over_to_and_from_keepalived() {
     if !has_partner() {
         return;
     }
@@ -156,7 +171,7 @@ fn takes_turns() {
 
     let before = now();
     done(&lab, "host1", "stop", &ours(150, ""));
-    let silence = answered_by(&lab, &record, "host2", before, "our farewell");
+    let silence = answered_by(&lab, &record, "host2", before, "our priority-0 advert");
     assert!(
         (300.0..1500.0).contains(&silence),
         "the skew is 609 ms, not {silence}"
@@ -188,7 +203,13 @@ fn takes_turns() {
     assert!(silence < 500.0, "{silence}");
     let before = now();
     lab.signal(&partner, Signal::TERM).unwrap();
-    let silence = answered_by(&lab, &record, "host1", before, "keepalived's farewell");
+    let silence = answered_by(
+        &lab,
+        &record,
+        "host1",
+        before,
+        "keepalived's priority-0 advert",
+    );
     assert!(
         (200.0..1000.0).contains(&silence),
         "the skew is 414 ms, not {silence}"
@@ -203,7 +224,7 @@ fn takes_turns() {
 
 /// Tests every authentication, checksum and transport variant at once, each with its own virtual
 /// router.
-fn speaks_each_dialect() {
+fn interoperates_in_every_protocol_variant() {
     if !has_partner() {
         return;
     }
@@ -261,7 +282,7 @@ fn speaks_each_dialect() {
         said.out.trim().to_owned()
     };
     let all = 0..dialects.len();
-    until("keepalived has all", 8 * SECOND, || {
+    until("keepalived holds all addresses", 8 * SECOND, || {
         all.clone().all(|i| has("host2", i))
     });
     for i in all.clone() {
@@ -273,14 +294,14 @@ fn speaks_each_dialect() {
         let said = call("monitor", i, 50);
         assert!(
             said.starts_with("backup of ") && said.ends_with("(priority 100, ours 50)"),
-            "we understand {name}: {said}"
+            "we must accept the adverts of {name}: {said}"
         );
         call("reload-agent", i, 150);
     }
     for i in all {
         let name = dialects[i].0;
         until(
-            &format!("keepalived understands {name}"),
+            &format!("keepalived accepts the adverts of {name}"),
             8 * SECOND,
             || has("host1", i) && !has("host2", i),
         );
@@ -325,13 +346,13 @@ fn silent_master_keeps_its_address() {
     let said = done(&lab, "host1", "monitor", &ours(90, "; auth_pass=theirs"));
     assert!(said.out.starts_with("contested: "), "{}", said.out);
     shell(&lab, "host2", &format!("ip address del {VIP}/24 dev eth0"));
-    until("we take what is free", 5 * SECOND, || {
+    until("we take over the released address", 5 * SECOND, || {
         lab.holders(VIP) == ["host1"]
     });
     assert_eq!(lab.held_twice_us(VIP), 0);
 }
 
-fn cut_link_heals() {
+fn recovers_from_a_link_failure() {
     if !has_partner() {
         return;
     }
@@ -362,7 +383,13 @@ fn cut_link_heals() {
     assert_eq!(lab.holders(VIP), ["host1"]);
     lab.boot("host2").unwrap();
     keepalived(&lab, "host2", &theirs(200, ""));
-    answered_by(&lab, &record, "host2", before, "keepalived is greater");
+    answered_by(
+        &lab,
+        &record,
+        "host2",
+        before,
+        "keepalived has the higher priority",
+    );
     let before = now();
     lab.crash("host2").unwrap();
     let silence = answered_by(&lab, &record, "host1", before, "a master is lost");
@@ -372,15 +399,19 @@ fn cut_link_heals() {
     );
 }
 
-fn frozen_speaker_lets_go() {
+fn address_of_a_frozen_speaker_expires() {
     let lab = lab(1);
     done(&lab, "host1", "start", &ours(150, ""));
     until("master", 5 * SECOND, || lab.holders(VIP) == ["host1"]);
     std::thread::sleep(3 * SECOND);
-    assert_eq!(lab.holders(VIP), ["host1"], "it is renewed");
+    assert_eq!(
+        lab.holders(VIP),
+        ["host1"],
+        "the address lease must be renewed"
+    );
     let before = Instant::now();
     shell(&lab, "host1", "kill -STOP $(pgrep -f '[a]gent vrrp speak')");
-    until("the kernel takes the address away", 5 * SECOND, || {
+    until("the address expires", 5 * SECOND, || {
         lab.holders(VIP).is_empty()
     });
     println!("frozen: gone after {} ms", before.elapsed().as_millis());
@@ -429,7 +460,7 @@ fn moves_within_the_cluster() {
     done(&lab, "host1", "start", &slow);
     answered_by(&lab, &record, "host1", now(), "we are master");
     keepalived(&lab, "host3", &theirs(100, ""));
-    until("the attribute says it", 5 * SECOND, || {
+    until("the attribute reports master", 5 * SECOND, || {
         std::fs::read_to_string(tools.join("vrrp-gw@host1")).is_ok_and(|word| word == "master\n")
     });
     std::thread::sleep(4 * SECOND);
@@ -440,11 +471,15 @@ fn moves_within_the_cluster() {
     done(&lab, "host1", "stop", &ours(150, ""));
     let silence = answered_by(&lab, &record, "host2", before, "moved");
     assert!(silence < 500.0, "{silence}");
-    assert_eq!(lab.held("host3", VIP), [], "the outsider got no chance");
+    assert_eq!(
+        lab.held("host3", VIP),
+        [],
+        "the external router must not take over"
+    );
     assert_eq!(lab.held_twice_us(VIP), 0);
     assert!(
         !tools.join("vrrp-gw@host1").exists(),
-        "an attribute of nobody"
+        "the old node kept its attribute"
     );
 }
 
@@ -492,7 +527,7 @@ fn is_moved_by_a_cluster() {
             .crm(host, &["node", "status-attr", host, "show", "vrrp-gw"])
             .unwrap_or_default()
     };
-    until("the attribute says it", 10 * SECOND, || {
+    until("the attribute reports master", 10 * SECOND, || {
         attribute(&first).contains("master")
     });
     std::thread::sleep(4 * SECOND);
@@ -505,9 +540,13 @@ fn is_moved_by_a_cluster() {
         prober.active().as_deref() == Some(second) && lab.holders(VIP) == [second]
     });
     let silence = prober.record().silence(before, systole::clock::boot_us());
-    println!("moved by the cluster: {:.0} ms of silence", silence.ms());
+    println!("moved by the cluster: outage of {:.0} ms", silence.ms());
     assert!(silence.ms() < 1000.0, "{silence:?}");
-    assert_eq!(lab.held(CLIENT, VIP), [], "the outsider got no chance");
+    assert_eq!(
+        lab.held(CLIENT, VIP),
+        [],
+        "the external router must not take over"
+    );
     assert_eq!(lab.held_twice_us(VIP), 0);
     until("the attribute has moved, too", 10 * SECOND, || {
         attribute(second).contains("master") && !attribute(&first).contains("master")

@@ -11,19 +11,25 @@ use crate::cluster::lab_of;
 use crate::vrrp::{agent, has_partner, keepalived, shell, until};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
-    ("together::all_are_master_or_none", all_are_master_or_none),
-    ("together::a_cluster_moves_all", a_cluster_moves_all),
     (
-        "together::closed_addresses_are_routed_through",
-        closed_addresses_are_routed_through,
+        "vrrp_sync_groups::all_members_are_master_or_none",
+        all_members_are_master_or_none,
     ),
     (
-        "together::two_interfaces_have_the_same_number",
-        two_interfaces_have_the_same_number,
+        "vrrp_sync_groups::cluster_moves_the_whole_group",
+        cluster_moves_the_whole_group,
     ),
     (
-        "together::programs_hear_it_where_it_happens",
-        programs_hear_it_where_it_happens,
+        "vrrp_sync_groups::no_accept_addresses_still_route_traffic",
+        no_accept_addresses_still_route_traffic,
+    ),
+    (
+        "vrrp_sync_groups::two_interfaces_share_a_vrid",
+        two_interfaces_share_a_vrid,
+    ),
+    (
+        "vrrp_sync_groups::notify_scripts_run_on_the_affected_node",
+        notify_scripts_run_on_the_affected_node,
     ),
 ];
 
@@ -54,7 +60,7 @@ fn both_at(lab: &Lab, host: &str, what: &str) {
     println!("{what}: {host} has both");
 }
 
-fn all_are_master_or_none() {
+fn all_members_are_master_or_none() {
     if !has_partner() {
         return;
     }
@@ -82,7 +88,7 @@ fn all_are_master_or_none() {
         (vec![], vec![])
     );
     good(&leg(&lab, "start", "gw-out", "priority=150"));
-    both_at(&lab, "host1", "the second one has come");
+    both_at(&lab, "host1", "the second speaker has started");
 
     // A fault in one speaker puts both in the fault state.
     shell(&lab, "host1", "ip link set eth1 down");
@@ -109,7 +115,7 @@ fn all_are_master_or_none() {
     keepalived(&lab, "host2", &conf);
     both_at(&lab, "host2", "one election is lost");
     std::thread::sleep(6 * SECOND);
-    both_at(&lab, "host2", "the greater one waits");
+    both_at(&lab, "host2", "the higher-priority speaker waits");
     let said = good(&leg(&lab, "monitor", "gw-in", "priority=150"));
     assert!(
         said.ends_with("waiting for gw-out, which is not master"),
@@ -134,7 +140,7 @@ fn all_are_master_or_none() {
 
 /// A cluster runs a sync group imported from keepalived.conf, alongside a remaining keepalived
 /// router.
-fn a_cluster_moves_all() {
+fn cluster_moves_the_whole_group() {
     if !has_partner() {
         return;
     }
@@ -159,7 +165,7 @@ fn a_cluster_moves_all() {
     words.extend(files.iter().map(String::as_str));
     cluster.crm("host1", &words).unwrap();
 
-    until("somebody has both", 20 * SECOND, || {
+    until("a host holds both addresses", 20 * SECOND, || {
         lab.holders(IN).len() == 1 && lab.holders(IN) == lab.holders(OUT)
     });
     let first = lab.holders(IN).remove(0);
@@ -179,9 +185,9 @@ fn a_cluster_moves_all() {
     });
     lab.signal(&outsider, rustix::process::Signal::TERM)
         .unwrap();
-    both_at(&lab, &others[0], "the outsider has ended");
+    both_at(&lab, &others[0], "the external router has stopped");
     lab.crash(&others[0]).unwrap();
-    until("another one has both", 20 * SECOND, || {
+    until("another host holds both addresses", 20 * SECOND, || {
         [&first, &others[1]]
             .iter()
             .any(|host| lab.holders(IN) == [host.as_str()] && lab.holders(OUT) == [host.as_str()])
@@ -190,7 +196,7 @@ fn a_cluster_moves_all() {
     assert!(twice.is_empty(), "two members had an address: {twice:?}");
 }
 
-fn closed_addresses_are_routed_through() {
+fn no_accept_addresses_still_route_traffic() {
     let lab = crate::vip::lab(1);
     let ours = |accept: bool| {
         format!("interface=eth0; vrid=51; addresses={IN}/24; priority=150; accept={accept}")
@@ -207,10 +213,16 @@ fn closed_addresses_are_routed_through() {
     shell(&lab, CLIENT, &format!("ip route add 198.51.100.1 via {IN}"));
     good(&agent(&lab, "host1", "start", "gw", &ours(false)));
     until("master", 5 * SECOND, || lab.holders(IN) == ["host1"]);
-    assert!(answers("198.51.100.1"), "what is behind it is reached");
-    assert!(!answers(&IN.to_string()), "the address itself is not");
+    assert!(
+        answers("198.51.100.1"),
+        "traffic must be routed through the address"
+    );
+    assert!(
+        !answers(&IN.to_string()),
+        "the address itself must not reply"
+    );
     good(&agent(&lab, "host1", "reload-agent", "gw", &ours(true)));
-    assert!(answers(&IN.to_string()), "now it is");
+    assert!(answers(&IN.to_string()), "the address must reply now");
     good(&agent(&lab, "host1", "reload-agent", "gw", &ours(false)));
     assert!(!answers(&IN.to_string()));
     // Stop removes the firewall rules even if the speaker is dead.
@@ -219,7 +231,7 @@ fn closed_addresses_are_routed_through() {
     assert_eq!(shell(&lab, "host1", "nft list tables"), "");
 }
 
-fn two_interfaces_have_the_same_number() {
+fn two_interfaces_share_a_vrid() {
     let lab = lab_of(1, true);
     let start = |action: &str, name: &str| {
         let (nic, ip) = match name {
@@ -266,7 +278,7 @@ fn two_interfaces_have_the_same_number() {
 
 /// Notify scripts run on the node whose state changes, in a three-node cluster where an external
 /// router takes the address for a while.
-fn programs_hear_it_where_it_happens() {
+fn notify_scripts_run_on_the_affected_node() {
     if !has_partner() {
         return;
     }
@@ -304,7 +316,7 @@ fn programs_hear_it_where_it_happens() {
         assert!(done.is_ok(), "{}, not {words}: {done:?}", told(host));
     };
     let holder = || lab.holders(IN).first().cloned();
-    until("somebody is master", 20 * SECOND, || holder().is_some());
+    until("a host is master", 20 * SECOND, || holder().is_some());
     let first = holder().unwrap();
     let second = if first == "host2" { "host3" } else { "host2" };
     hears(&first, "BACKUP came MASTER");

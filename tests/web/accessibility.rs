@@ -106,7 +106,7 @@ fn no_script(stage: &Stage<'_>, anna: &Browser) {
 /// Runs axe-core on each view in light and dark mode, at desktop and phone width.
 fn judged(anna: &Browser) {
     let Some(file) = std::env::var_os(AXE) else {
-        return crate::fixtures::skip(&format!("axe-core: {AXE} does not say where it is"));
+        return crate::fixtures::skip(&format!("axe-core: {AXE} is not set"));
     };
     let axe = std::fs::read_to_string(&file).unwrap();
     let judge = "return axe.run(document, { runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa'] }).then((found) =>
@@ -130,7 +130,7 @@ fn judged(anna: &Browser) {
     }
     assert!(all.is_empty(), "{}", all.join("\n"));
     println!(
-        "axe-core finds nothing on {} views, each in four ways",
+        "axe-core found no violations in {} views, each in four variants",
         VIEWS.len()
     );
 }

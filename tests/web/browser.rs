@@ -114,7 +114,7 @@ impl Browser {
             }
             self.key(TAB);
         }
-        panic!("{}: Tab never comes to {css}", self.host);
+        panic!("{}: Tab never reaches {css}", self.host);
     }
 
     /// Sets the viewport size and colour scheme. A narrow width emulates a phone.
@@ -153,7 +153,7 @@ impl Browser {
         let there = || self.runtime.block_on(self.client.execute(is_new, vec![]));
         while !matches!(there(), Ok(Value::Bool(true))) {
             let waits = begin.elapsed() < 5 * PATIENCE;
-            assert!(waits, "{}: {css} leads nowhere", self.host);
+            assert!(waits, "{}: {css} does not navigate", self.host);
             std::thread::sleep(Duration::from_millis(20));
         }
     }
@@ -220,7 +220,7 @@ impl Browser {
             if begin.elapsed() > 5 * PATIENCE {
                 let page = self.text("body");
                 panic!(
-                    "{}: {css} does not say {what}, but {text:?}\n{page}",
+                    "{}: {css}: expected {what}, found {text:?}\n{page}",
                     self.host
                 );
             }

@@ -70,7 +70,7 @@ pub(crate) fn two() {
     let argv = [program.as_str(), "web", "--only-clusters", "--dir", &dir];
     lab.start("host3", "web", &argv, &[]).unwrap();
     let anna = Browser::start(&lab, "host3");
-    patiently("the page", || anna.opens("/").then_some(()));
+    patiently("the web server", || anna.opens("/").then_some(()));
     anna.reads(
         "main",
         &[
@@ -121,6 +121,6 @@ pub(crate) fn two() {
     let html = anna.run("return document.documentElement.outerHTML", vec![]);
     assert!(
         !html.as_str().unwrap().contains("systole-web1"),
-        "tokens stay there"
+        "tokens must not reach the browser"
     );
 }

@@ -14,18 +14,18 @@ const ODD: &str = "<b>x</b>&quot;\u{202e}gnp";
 type Flow = (&'static str, fn(&Stage<'_>, &Browser, &Browser));
 
 const CHANGES: &[Flow] = &[
+    ("a temporary move shows its plan first", moved),
     (
-        "a service is moved for a minute, with its plan first",
-        moved,
+        "a change is edited, corrected, applied and rolled back",
+        edited,
     ),
-    ("a change is written, mended, tried and taken back", edited),
-    ("two people change the configuration at once", overtaken),
-    ("whatever users wrote stays text", odd_words),
+    ("two users change the configuration concurrently", overtaken),
+    ("user input is escaped", odd_words),
 ];
-const LOSSES: &[Flow] = &[
-    ("a move ends by itself", moved_no_more),
-    ("a power cut is seen as it happens", power_cut),
-    ("a node that is cut off changes nothing", cut_off),
+const FAILURES: &[Flow] = &[
+    ("a temporary move expires", moved_no_more),
+    ("a power cut is shown live", power_cut),
+    ("a partitioned node is read-only", cut_off),
 ];
 
 /// Runs the workflows that change the configuration.
@@ -34,8 +34,8 @@ pub(crate) fn changes() {
 }
 
 /// Runs the workflows that observe events and failures. The last ones break the cluster.
-pub(crate) fn losses() {
-    play(LOSSES);
+pub(crate) fn failures() {
+    play(FAILURES);
 }
 
 fn play(flows: &[Flow]) {
@@ -218,7 +218,7 @@ fn cut_off(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     anna.open("/resources/vip");
     anna.reads("#answer", &["This node has no quorum"]);
     let on = "return document.querySelectorAll('#answer .acts a').length";
-    assert_eq!(anna.run(on, vec![]), 0, "all buttons are off");
+    assert_eq!(anna.run(on, vec![]), 0, "all buttons must be disabled");
     anna.open("/configuration");
     anna.reads("#plan", &["This node has no quorum"]);
 }

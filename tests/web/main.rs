@@ -15,7 +15,7 @@
     clippy::unwrap_used,
     clippy::disallowed_methods,
     missing_docs,
-    reason = "a test program of its own: it prints its results and starts what it tests"
+    reason = "a custom test harness: it prints its results and spawns the programs under test"
 )]
 
 use std::process::{Command, ExitCode};
@@ -35,12 +35,12 @@ mod screenshots;
 
 const SCENARIO: &str = "SYSTOLE_SCENARIO";
 const SCENARIOS: [(&str, fn()); 6] = [
-    ("changes", flows::changes),
-    ("losses", flows::losses),
-    ("visitors", remote_clients::visit),
-    ("access", accessibility::all),
+    ("flows::changes", flows::changes),
+    ("flows::failures", flows::failures),
+    ("remote_clients", remote_clients::visit),
+    ("accessibility", accessibility::all),
     ("clusters", clusters::two),
-    ("shots", screenshots::take),
+    ("screenshots", screenshots::take),
 ];
 /// Timeout per scenario in seconds, so that waiting for a page that never loads fails.
 const LIMIT: &str = "420";
@@ -69,12 +69,12 @@ fn outside() -> ExitCode {
         }),
     };
     if let Some(why) = &why {
-        eprintln!("SKIPPED: the page in a browser: {why}");
+        eprintln!("SKIPPED: browser tests: {why}");
     }
     let wants_shots = std::env::var_os(screenshots::FOLDER).is_some();
     let trials = SCENARIOS.map(|(name, _)| {
         // Screenshots assert nothing, so they run only on request, instead of the tests.
-        let left_out = (name == "shots") != wants_shots;
+        let left_out = (name == "screenshots") != wants_shots;
         Trial::test(name, move || run_in_child(name)).with_ignored_flag(why.is_some() || left_out)
     });
     let conclusion = libtest_mimic::run(&arguments, trials.into());

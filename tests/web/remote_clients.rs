@@ -20,9 +20,9 @@ const LISTENS: &str = "window.heard = []; const events = new EventSource('/api/v
 /// A workflow and its description.
 type Flow = (&'static str, fn(&Stage<'_>, &Browser));
 const FLOWS: &[Flow] = &[
-    ("a note lets one in, once", note),
-    ("a token for looking has no buttons", looking),
-    ("access lists show a part", part),
+    ("a login code works only once", note),
+    ("a read-only token shows no buttons", looking),
+    ("ACLs restrict the view", part),
 ];
 
 pub(crate) fn visit() {
@@ -42,7 +42,7 @@ impl Stage<'_> {
     /// machines.
     fn token(&self, host: &str, words: &[&str]) -> String {
         let all = [&["token", "--web"], words].concat();
-        patiently("the page", || {
+        patiently("the web server", || {
             let told = self.cluster.systole(host, &all).ok()?;
             let is_open = !told.contains("The web server is not responding");
             is_open.then(|| told.trim().to_owned())
@@ -144,7 +144,7 @@ fn part(stage: &Stage<'_>, anna: &Browser) {
         .unwrap();
     if told.err.contains("setpriv") {
         return println!(
-            "SKIPPED: nobody else can be acted for here: {}",
+            "SKIPPED: cannot impersonate other users here: {}",
             told.err.trim()
         );
     }
@@ -165,7 +165,7 @@ fn part(stage: &Stage<'_>, anna: &Browser) {
         let html = anna.run(all, vec![]);
         let html = html.as_str().unwrap();
         for hidden in ["shop", "vip", "IPaddr2"] {
-            assert!(!html.contains(hidden), "{path} tells of {hidden}: {html}");
+            assert!(!html.contains(hidden), "{path} reveals {hidden}: {html}");
         }
     }
     for path in [
@@ -187,7 +187,7 @@ fn part(stage: &Stage<'_>, anna: &Browser) {
         return new Promise((go) => events.addEventListener('open', () => go(true)));";
     anna.run(listens, vec![]);
     stage.crm(&["resource", "meta", "shop", "set", "priority", "3"]);
-    let said = patiently("word of the change", || {
+    let said = patiently("the change event", || {
         let said = anna.run("return said.join('\\n')", vec![]);
         let said = said.as_str()?.to_owned();
         // The first event is for the initial state, and the next one for the change.
@@ -225,7 +225,10 @@ fn lost(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
         &["This page is out of date", "Open this page on"],
     );
     let late = cut.elapsed();
-    assert!(late < Duration::from_secs(5), "old after {late:?}");
+    assert!(
+        late < Duration::from_secs(5),
+        "marked as stale after {late:?}"
+    );
     let before = places(anna, "heard");
     change("6");
     change("7");
@@ -251,9 +254,9 @@ fn lost(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
         let seen = [before.clone(), places(anna, "later")].concat();
         (seen.len() >= 4 && expected.len() >= 4).then_some((seen, expected))
     });
-    assert_eq!(seen, expected, "a gap, or one twice");
+    assert_eq!(seen, expected, "an event is missing or duplicated");
     println!(
-        "its own node dies: old after {late:?}, {} changes, none missed or told twice",
+        "the serving node fails: marked as stale after {late:?}, {} changes, none missed or duplicated",
         seen.len()
     );
 }

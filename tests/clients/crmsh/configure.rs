@@ -53,7 +53,7 @@ fn resources(s: &mut Session<'_>) {
             runs("g1", 1)(stage, ran)?;
             that(
                 stage.runs_on("g1") == stage.runs_on("g2"),
-                "g1 and g2 are apart",
+                "g1 and g2 run on different nodes",
             )
         },
     );
@@ -83,7 +83,7 @@ fn resources(s: &mut Session<'_>) {
         };
         that(
             stage.until(Duration::from_secs(20), promoted),
-            "not one is promoted",
+            "expected exactly one promoted instance",
         )
     });
     s.refused(
@@ -313,7 +313,7 @@ fn changes(s: &mut Session<'_>) {
         has("//primitive[@id='c1']/operations/op[@name='start' and @timeout='20s']"),
     );
     s.step("configure verify", |_, ran| {
-        that(ran.text().trim().is_empty(), "it complains")
+        that(ran.text().trim().is_empty(), "verify reported a problem")
     });
     s.step("configure validate-all d1", succeeds);
     s.step("configure schema", prints(&["pacemaker-"]));
@@ -324,7 +324,10 @@ fn changes(s: &mut Session<'_>) {
     );
     s.step("verify", |_, ran| {
         says(&ran.out, &["Current cluster status", "Started host3"])?;
-        that(!ran.text().to_lowercase().contains("error"), "it complains")
+        that(
+            !ran.text().to_lowercase().contains("error"),
+            "verify reported a problem",
+        )
     });
 }
 
@@ -349,7 +352,7 @@ fn files(s: &mut Session<'_>) {
     s.step("configure load update /tmp/saved.crm", |stage, _| {
         that(
             configuration(&stage.cib()) == configuration(&before),
-            "what was saved and loaded is not the same",
+            "the configuration changed after save and load",
         )
     });
     s.shell(
@@ -367,7 +370,7 @@ fn files(s: &mut Session<'_>) {
         has_times("//primitive[@id='new1']", 0)(stage, ran)?;
         that(
             configuration(&stage.cib()) == configuration(&before),
-            "what was pushed is not what was saved",
+            "the pushed configuration differs from the saved one",
         )
     });
     s.shell(

@@ -306,7 +306,7 @@ fn nodes(s: &mut Session<'_>) {
     s.step("node status-attr host2 set load 5", |stage, ran| {
         let path = "//node_state[@uname='host2']/transient_attributes//nvpair[@name='load' and @value='5']";
         let there = stage.until(Duration::from_secs(5), || stage.count(path) == 1);
-        that(there, "it did not come to the CIB")?;
+        that(there, "the attribute did not reach the CIB")?;
         that(ran.code == 0, "refused")
     });
     s.step("node status-attr host2 show load", prints(&["value=5"]));
@@ -360,14 +360,17 @@ fn failures(s: &mut Session<'_>) {
     s.step("resource failcount d2 set host2 4", |stage, _| {
         let counted =
             || stage.count("//nvpair[starts-with(@name, 'fail-count-d2#') and @value='4']") == 1;
-        that(stage.until(Duration::from_secs(10), counted), "it is not 4")
+        that(
+            stage.until(Duration::from_secs(10), counted),
+            "the fail count is not 4",
+        )
     });
     s.step("resource failcount d2 show host2", prints(&["value=4"]));
     s.step("resource failcount d2 delete host2", |stage, _| {
         let gone = || stage.count("//nvpair[starts-with(@name, 'fail-count-d2#')]") == 0;
         that(
             stage.until(Duration::from_secs(10), gone),
-            "it is still counted",
+            "the fail count was not cleared",
         )
     });
     fail(s.stage, "d2", "host2");

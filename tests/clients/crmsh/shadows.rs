@@ -35,13 +35,16 @@ pub(super) fn play(s: &mut Session<'_>) {
     );
     s.step("cib reset trial", |stage, _| {
         let shown = stage.sh("host1", "CIB_shadow=trial cibadmin -Q").out;
-        that(!shown.contains("maintenance-mode"), "it is as it was")
+        that(
+            !shown.contains("maintenance-mode"),
+            "the shadow CIB was not reset",
+        )
     });
     s.step("-c trial configure show", |_, ran| {
         says(&ran.out, &["primitive d3"])?;
         that(
             !ran.out.contains("maintenance-mode"),
-            "the copy is not that of the cluster",
+            "the shadow CIB differs from the live CIB",
         )
     });
     s.shell(
@@ -54,13 +57,13 @@ pub(super) fn play(s: &mut Session<'_>) {
                 .sh("host1", "ls /var/lib/pacemaker/cib/shadow.trial")
                 .code
                 != 0,
-            "the copy is still there",
+            "the shadow CIB still exists",
         )
     });
     s.refused("cib commit nothing", succeeds);
     s.step("cib new bare empty", |stage, _| {
         let shown = stage.sh("host1", "CIB_shadow=bare cibadmin -Q").out;
-        that(!shown.contains("primitive"), "it is not empty")
+        that(!shown.contains("primitive"), "the shadow CIB is not empty")
     });
     s.step("cib delete bare", succeeds);
     s.shell(

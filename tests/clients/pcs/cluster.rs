@@ -210,7 +210,7 @@ pub(super) fn status(s: &mut Session<'_>) {
         for part in parts {
             that(
                 listed.out.contains(&format!("rep/host1/{part}")),
-                format!("{part} is not in it"),
+                format!("{part} is missing from the report"),
             )?;
         }
         let all = stage
@@ -221,7 +221,7 @@ pub(super) fn status(s: &mut Session<'_>) {
             .out;
         that(
             all.trim() == "0",
-            format!("a password is in it {} times", all.trim()),
+            format!("the report contains a password {} times", all.trim()),
         )?;
         let names = stage
             .sh(
@@ -253,11 +253,14 @@ pub(super) fn fencing(s: &mut Session<'_>) {
         let lost = stage.until(Duration::from_secs(60), || {
             seen().contains("OFFLINE: [ host3 ]")
         });
-        that(lost, "host3 does not count as lost")
+        that(lost, "host3 is not reported as lost")
     });
     s.step("stonith history show host3", |_, ran| {
         says(&ran.out, &["host3"])?;
-        that(!ran.out.starts_with("0 events"), "nothing is remembered")
+        that(
+            !ran.out.starts_with("0 events"),
+            "the fencing history is empty",
+        )
     });
     s.step("stonith history cleanup host3", |_, _| Ok(()));
     s.step("stonith history", prints(&["0 events found"]));

@@ -182,7 +182,7 @@ pub(super) fn failures(s: &mut Session<'_>) {
     );
     s.step("resource cleanup d1", |stage, ran| {
         let clean = stage.until(Duration::from_secs(10), || stage.count(FAILED) == 0);
-        that(clean, "it is still counted")?;
+        that(clean, "the fail count was not cleared")?;
         runs("d1", 1)(stage, ran)
     });
     s.step(
@@ -201,7 +201,7 @@ pub(super) fn failures(s: &mut Session<'_>) {
     s.step("resource cleanup d1", |stage, _| {
         let counted = "//status//nvpair[starts-with(@name, 'fail-count-d1')]";
         let clean = stage.until(Duration::from_secs(10), || stage.count(counted) == 0);
-        that(clean, "it is still counted")
+        that(clean, "the fail count was not cleared")
     });
     s.step("resource debug-start d1", prints(&["returned 0"]));
 }
@@ -217,7 +217,10 @@ pub(super) fn collectives(s: &mut Session<'_>) {
             has("//group[@id='g1']/primitive[1][@id='d3']")(stage, ran)?;
             runs("d3", 1)(stage, ran)?;
             let (a, b) = (stage.runs_on("d2"), stage.runs_on("d3"));
-            that(a == b, format!("the group is torn: {a:?} {b:?}"))
+            that(
+                a == b,
+                format!("the group is split across nodes: {a:?} {b:?}"),
+            )
         },
     );
     s.step("resource group add g1 d1 --after d2", |stage, ran| {
@@ -226,7 +229,7 @@ pub(super) fn collectives(s: &mut Session<'_>) {
         let (a, b) = (stage.runs_on("d1"), stage.runs_on("d2"));
         that(
             a == b && a.len() == 1,
-            format!("the group is torn: {a:?} {b:?}"),
+            format!("the group is split across nodes: {a:?} {b:?}"),
         )
     });
     s.step("resource group list", prints(&["g1: d3 d2 d1"]));
