@@ -9,6 +9,7 @@ mod admission;
 mod agents;
 mod attributes_live;
 mod clients;
+mod compatibility;
 mod config_entry_points;
 mod crm_live;
 mod crm_operate;
