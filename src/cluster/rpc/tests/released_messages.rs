@@ -1,0 +1,23 @@
+//! Checks that the join messages and the join token of release e8396a7 keep their JSON form.
+//!
+//! `released_join_messages.txt` was generated from the type definitions of that release, like the
+//! fixture of `tests/suite/compatibility/rpc_messages.rs`, which covers the public message types.
+
+#[path = "../../../../tests/suite/compatibility/round_trip.rs"]
+mod round_trip;
+
+use round_trip::{assert_preserved, round_trip};
+
+use crate::rpc::Token;
+use crate::rpc::join::{JoinAnswer, Wish};
+
+#[test]
+fn released_join_messages_survive_a_round_trip() {
+    let fixture = include_str!("released_join_messages.txt");
+    assert_preserved(fixture, |kind, json| match kind {
+        "JoinRequest" => round_trip::<Wish>(json),
+        "JoinResponse" => round_trip::<JoinAnswer>(json),
+        "Token" => round_trip::<Token>(json),
+        _ => panic!("unknown kind {kind}"),
+    });
+}
