@@ -262,6 +262,7 @@ impl Metrics {
         families.extend(self.outages.families(Mono::now()));
         families.extend(self.foresight.families());
         families.extend(self.findings.map(findings::family));
+        systole_metrics::add_standard_names(&mut families);
         families
     }
 

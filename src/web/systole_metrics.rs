@@ -219,6 +219,46 @@ pub(super) fn configured(
     families
 }
 
+/// Deprecated metric names, each with its replacement.
+const RENAMED: [(&str, &str); 4] = [
+    ("systole_alone", "systole_isolated"),
+    ("systole_in_vain_actions", "systole_repeating_actions"),
+    (
+        "systole_trial_ends_timestamp_seconds",
+        "systole_unconfirmed_change_deadline_timestamp_seconds",
+    ),
+    ("systole_trials", "systole_unconfirmed_changes"),
+];
+
+/// Adds a copy of each renamed family under its new name, and marks the original as deprecated. The
+/// exporter does this, so that the new names also exist with a daemon of an earlier release.
+pub(super) fn add_standard_names(families: &mut Vec<Family>) {
+    for (old_name, new_name) in RENAMED {
+        let Some(old) = families.iter_mut().find(|it| it.name == old_name) else {
+            continue;
+        };
+        let mut new = Family {
+            name: new_name.to_owned(),
+            ..old.clone()
+        };
+        // `systole_trials{end="returned"}` is `systole_unconfirmed_changes{result="rolled_back"}`.
+        let labels = new.samples.iter_mut().flat_map(|it| &mut it.labels);
+        for (label, value) in labels.filter(|(label, _)| label == "end") {
+            "result".clone_into(label);
+            if value == "returned" {
+                "rolled_back".clone_into(value);
+            }
+        }
+        let suffix = if old.kind == Kind::Counter {
+            "_total"
+        } else {
+            ""
+        };
+        old.help = format!("{} Deprecated: use {new_name}{suffix}.", old.help);
+        families.push(new);
+    }
+}
+
 fn name_of(status: &ClusterStatus, id: crate::terms::NodeId) -> String {
     let member = status.members.iter().find(|it| it.id == id);
     member.map_or_else(|| id.to_string(), |it| it.name.to_string())
@@ -293,4 +333,39 @@ fn watchdog(dog: &Value) -> Vec<Family> {
             seconds(number(&dog["longest_gap_ms"])),
         ),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::exposition::{Form, write};
+
+    #[test]
+    fn renamed_metrics_are_exported_under_both_names() {
+        let mut families = of_status(&ClusterStatus::default());
+        let trials = Family::new("systole_trials", "Changes.", Kind::Counter);
+        families.push(trials.with(&[("end", "returned")], 2.0));
+        add_standard_names(&mut families);
+        let text = write(&families, Form::Prometheus);
+        for (old, new) in RENAMED {
+            let help = |name| &families.iter().find(|it| it.name == name).unwrap().help;
+            assert!(
+                help(old).contains(&format!(" Deprecated: use {new}")),
+                "{text}"
+            );
+            assert!(!help(new).contains("Deprecated"), "{text}");
+        }
+        for line in [
+            "systole_alone 0",
+            "systole_isolated 0",
+            "# HELP systole_trials_total Changes. Deprecated: use systole_unconfirmed_changes_total.",
+            "systole_trials_total{end=\"returned\"} 2",
+            "systole_unconfirmed_changes_total{result=\"rolled_back\"} 2",
+        ] {
+            assert!(
+                text.lines().any(|it| it == line),
+                "{line} is not in\n{text}"
+            );
+        }
+    }
 }
