@@ -1,4 +1,4 @@
-# Each alert of `systole web rules`: silent at first, and then not. The values are those of one minute after the other.
+# Each alert of `systole web rules` is inactive at first and then fires. Samples are one minute apart.
 rule_files: [rules.yml]
 evaluation_interval: 1m
 tests:
@@ -15,8 +15,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', resource: 'db', severity: 'page'}
       exp_annotations:
-        summary: 'db should run and does not'
-        runbook: 'crm explain db: it names the reason and the command that helps'
+        summary: 'db should be running but is down'
+        runbook: 'crm explain db shows the cause and a remedy'
 - interval: 1m
   input_series:
   - series: 'systole_quorate{job="web",instance="h1:9664"}'
@@ -32,8 +32,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', severity: 'page'}
       exp_annotations:
-        summary: 'no node of web has quorum: nothing is recovered'
-        runbook: 'crm cluster status on any node: start the voters that are missing; of two nodes, crm cluster confirm-off NODE'
+        summary: 'no node of web has quorum; resources cannot be recovered'
+        runbook: 'run crm cluster status on any node and start the missing voters; in a two-node cluster, see crm cluster confirm-off NODE'
 - interval: 1m
   input_series:
   - series: 'systole_quorate{job="web",instance="h1:9664"}'
@@ -49,8 +49,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', instance: 'h1:9664', severity: 'page'}
       exp_annotations:
-        summary: 'h1:9664 is cut off from the others'
-        runbook: 'crm status full there: look at Paths; what it ran was taken over'
+        summary: 'h1:9664 is partitioned from the nodes that have quorum'
+        runbook: 'run crm status full on that node and check its network paths; its resources are recovered on other nodes'
 - interval: 1m
   input_series:
   - series: 'systole_up{job="web",instance="h1:9664"}'
@@ -64,7 +64,7 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', instance: 'h1:9664', severity: 'page'}
       exp_annotations:
-        summary: 'the daemon on h1:9664 does not answer'
+        summary: 'the daemon on h1:9664 is not responding'
         runbook: 'systemctl status systole; journalctl -u systole -n 100'
 - interval: 1m
   input_series:
@@ -81,7 +81,7 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', node: 'h2', severity: 'page'}
       exp_annotations:
-        summary: 'h2 is gone'
+        summary: 'h2 is offline'
         runbook: 'crm explain node h2; crm history log h2'
 - interval: 1m
   input_series:
@@ -96,8 +96,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', node: 'h2', severity: 'page'}
       exp_annotations:
-        summary: 'h2 could not be fenced: what it ran waits'
-        runbook: 'stonith_admin --history h2; if it is certainly off: stonith_admin --confirm h2'
+        summary: 'fencing of h2 failed; recovery of its resources is blocked'
+        runbook: 'stonith_admin --history h2; only if the node is confirmed to be off: stonith_admin --confirm h2'
 - interval: 1m
   input_series:
   - series: 'ha_cluster_pacemaker_resources{job="web",instance="h1:9664",node="h1",resource="db",role="started",status="failed"}'
@@ -112,7 +112,7 @@ tests:
     - exp_labels: {job: 'web', node: 'h1', resource: 'db', severity: 'page'}
       exp_annotations:
         summary: 'db failed on h1'
-        runbook: 'crm explain db; mend the cause, then crm resource cleanup db'
+        runbook: 'crm explain db; fix the cause, then crm resource cleanup db'
 - interval: 1m
   input_series:
   - series: 'systole_node_protection{job="web",instance="h1:9664",node="h1",by="nothing"}'
@@ -126,8 +126,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', node: 'h1', severity: 'ticket'}
       exp_annotations:
-        summary: 'if h1 is lost, nothing it ran is recovered'
-        runbook: 'crm status full: Protection of Nodes says what is missing'
+        summary: 'if h1 is lost, its resources cannot be recovered'
+        runbook: 'crm status full shows what is missing, under Protection of Nodes'
 - interval: 1m
   input_series:
   - series: 'systole_survives_one_loss{job="web",instance="h1:9664",resource="db"}'
@@ -141,7 +141,7 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', resource: 'db', severity: 'ticket'}
       exp_annotations:
-        summary: 'db does not survive the loss of one more node'
+        summary: 'db would not survive the loss of one more node'
         runbook: 'crm drill --all-single-failures'
 - interval: 1m
   input_series:
@@ -156,8 +156,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', instance: 'h1:9664', peer: 'h2', severity: 'ticket'}
       exp_annotations:
-        summary: 'h1:9664 nearly caused a failover for nothing'
-        runbook: 'look for load, a paused virtual machine or lost packets; profile = "wan" in systole.toml gives more time'
+        summary: 'h1:9664 nearly caused an unnecessary failover'
+        runbook: 'check for high load, virtual machine pauses or packet loss; profile = "wan" in systole.toml increases the timeouts'
 - interval: 1m
   input_series:
   - series: 'systole_path_up{job="web",instance="h1:9664",peer="h2",address="192.0.2.2"}'
@@ -171,8 +171,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', instance: 'h1:9664', peer: 'h2', address: '192.0.2.2', severity: 'ticket'}
       exp_annotations:
-        summary: 'h1:9664 does not reach h2 at 192.0.2.2'
-        runbook: 'crm status full: Paths; another cable is all that is left'
+        summary: 'h1:9664 cannot reach h2 at 192.0.2.2'
+        runbook: 'crm status full lists the network paths; repair this one to restore redundancy'
 - interval: 1m
   input_series:
   - series: 'systole_disk_busy_seconds{job="web",instance="h1:9664"}'
@@ -186,11 +186,11 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', instance: 'h1:9664', severity: 'ticket'}
       exp_annotations:
-        summary: 'the disk of h1:9664 is slow: each step of a failover waits for it'
+        summary: 'disk latency on h1:9664 is high, which delays every step of a failover'
         runbook: 'dmesg; move /var/lib/systole to another disk'
 - interval: 1m
   input_series:
-  - series: 'systole_in_vain_actions{job="web",instance="h1:9664"}'
+  - series: 'systole_repeating_actions{job="web",instance="h1:9664"}'
     values: '0x5 2x30'
   alert_rule_test:
   - eval_time: 15m
@@ -201,8 +201,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', severity: 'ticket'}
       exp_annotations:
-        summary: 'the cluster does the same again and again'
-        runbook: 'crm status names it; crm resource refresh RESOURCE'
+        summary: 'actions are repeating without effect'
+        runbook: 'crm status lists them; crm resource refresh RESOURCE probes again'
 - interval: 1m
   input_series:
   - series: 'systole_certificate_expiry_timestamp_seconds{job="web",instance="h1:9664",node="h1",kind="node"}'
@@ -216,8 +216,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', node: 'h1', kind: 'node', severity: 'ticket'}
       exp_annotations:
-        summary: 'a certificate of h1 ends within two weeks'
-        runbook: 'crm cluster rotate-certificate h1; they renew by themselves, so find out why not'
+        summary: 'a certificate of h1 expires within two weeks'
+        runbook: 'crm cluster rotate-certificate h1; then find out why automatic renewal failed'
 - interval: 1m
   input_series:
   - series: 'ha_cluster_pacemaker_maintenance_mode_enabled{job="web",instance="h1:9664"}'
@@ -231,7 +231,7 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', severity: 'ticket'}
       exp_annotations:
-        summary: 'web has been in maintenance for four hours: nothing is recovered'
+        summary: 'web has been in maintenance mode for four hours; resources are not recovered'
         runbook: 'crm maintenance off'
 - interval: 1m
   input_series:
@@ -250,7 +250,7 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', instance: 'h1:9664', severity: 'page'}
       exp_annotations:
-        summary: 'the daemon on h1:9664 does not answer'
+        summary: 'the daemon on h1:9664 is not responding'
         runbook: 'systemctl status systole; journalctl -u systole -n 100'
 - interval: 1m
   input_series:
@@ -265,8 +265,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', instance: 'h1:9664', severity: 'ticket'}
       exp_annotations:
-        summary: 'h1:9664 nearly caused a failover for nothing'
-        runbook: 'look for load, a paused virtual machine or lost packets; profile = "wan" in systole.toml gives more time'
+        summary: 'h1:9664 nearly caused an unnecessary failover'
+        runbook: 'check for high load, virtual machine pauses or packet loss; profile = "wan" in systole.toml increases the timeouts'
 - interval: 1m
   input_series:
   - series: 'systole_disk_sync_seconds_bucket{job="web",instance="h1:9664",le="0.1"}'
@@ -284,7 +284,7 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', instance: 'h1:9664', severity: 'ticket'}
       exp_annotations:
-        summary: 'the disk of h1:9664 is slow: each step of a failover waits for it'
+        summary: 'disk latency on h1:9664 is high, which delays every step of a failover'
         runbook: 'dmesg; move /var/lib/systole to another disk'
 - interval: 1m
   input_series:
@@ -307,8 +307,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', resource: 'lb', severity: 'page'}
       exp_annotations:
-        summary: 'too few real servers of lb take connections'
-        runbook: 'crm explain lb: it names them, and what their checks found'
+        summary: 'too few real servers of lb are available'
+        runbook: 'crm explain lb lists the servers and their health check results'
 - interval: 1m
   input_series:
   - series: 'systole_virtual_server_running{job="web",instance="h1:9664",node="h1",resource="lb"}'
@@ -326,5 +326,5 @@ tests:
     exp_alerts:
     - exp_labels: {job: 'web', resource: 'lb', server: '10.0.0.1:80', severity: 'ticket'}
       exp_annotations:
-        summary: 'no node finds 10.0.0.1:80 of lb well'
-        runbook: 'crm explain lb: it says what the check found'
+        summary: 'real server 10.0.0.1:80 of lb fails its health checks on all nodes'
+        runbook: 'crm explain lb shows the health check result'
