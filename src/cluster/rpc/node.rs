@@ -472,6 +472,65 @@ pub(super) fn disk(action: &'static str, path: &Path, e: &std::io::Error) -> Err
 mod tests {
     use super::*;
 
+    /// Returns settings with every key set, to its default if it has one.
+    fn every_setting() -> Settings {
+        Settings {
+            profile: Some(Profile::default()),
+            admin_group: Some(admin_group()),
+            watchdog: Some(Watchdog {
+                device: "unset".into(),
+                timeout: watchdog_timeout(),
+            }),
+            sbd: Some(Sbd {
+                devices: vec!["unset".into()],
+            }),
+            metrics: Some(MetricsSettings::default()),
+            web: Some(WebSettings {
+                from: Some(vec!["unset".into()]),
+                listen: Some("unset".into()),
+                names: vec!["unset".into()],
+                certificate: Some("unset".into()),
+                key: Some("unset".into()),
+                clusters: vec![crate::rpc::ClusterAt {
+                    name: "unset".into(),
+                    addresses: vec!["unset".into()],
+                    token_file: "unset".into(),
+                }],
+            }),
+        }
+    }
+
+    /// The reference page is generated from the man page.
+    #[test]
+    fn man_page_is_a_complete_reference_of_keys_and_defaults() {
+        let settings = every_setting();
+        // Serialization omits a key that is `None` or an empty list.
+        let debug = format!("{settings:?}");
+        assert!(!debug.contains("None") && !debug.contains("[]"), "{debug}");
+        let man_page = include_str!("../../cli/man/systole.toml.5").replace("\\-", "-");
+        let mut sections = man_page.split("\n.SS ");
+        let mut section = sections.next().expect("the top-level keys");
+        let text = toml::to_string(&settings).expect("settings are TOML");
+        let mut keys = 0;
+        for line in text.lines().filter(|line| !line.is_empty()) {
+            let Some((key, value)) = line.split_once(" = ") else {
+                let found = sections.clone().find(|it| it.starts_with(line));
+                section = found.unwrap_or_else(|| panic!("systole.toml(5) lacks {line}"));
+                continue;
+            };
+            let mut entries = section.split("\n.TP\n.B ");
+            let entry = entries.find(|entry| entry.lines().next() == Some(key));
+            let entry = entry.unwrap_or_else(|| panic!("systole.toml(5) lacks the key {key}"));
+            assert!(
+                value.contains("unset") || entry.contains(&format!("Default: \\fB{value}\\fR")),
+                "systole.toml(5) lacks the default {line}"
+            );
+            keys += 1;
+        }
+        let documented = man_page.matches("\n.TP\n").count();
+        assert_eq!(documented, keys, "systole.toml(5) has an unknown key");
+    }
+
     #[test]
     fn administrator_settings_override_node_toml() {
         let text = "profile = 'wan'\n[watchdog]\ndevice = '/dev/watchdog1'\n";
