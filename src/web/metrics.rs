@@ -346,6 +346,8 @@ mod tests {
     use super::*;
     use crate::terms::NodeId;
 
+    mod reference;
+
     #[test]
     fn cluster_metrics_are_served_by_all_nodes_or_the_leader() {
         let seen = |leader| ClusterStatus {

@@ -36,3 +36,5 @@ mod tidy;
 mod upgrade;
 mod watch;
 mod web_ui;
+
+mod reference;

@@ -241,6 +241,22 @@ fn promtool_reports_only_the_legacy_metric_name() {
 }
 
 #[test]
+fn every_exported_metric_is_documented() {
+    let node = Node::start();
+    let text = Web::start(&node).text();
+    assert!(text.contains("\nsystole_up 1\n"), "{text}");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/metrics.md");
+    let page = std::fs::read_to_string(page).expect("the page exists");
+    for line in text.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
+        let (name, kind) = line.split_once(' ').expect("a name and a type");
+        assert!(
+            page.contains(&format!("| `{name}` | {kind} |")),
+            "add {name} to src/web/metrics/tests/reference.rs"
+        );
+    }
+}
+
+#[test]
 fn each_alert_rule_fires_only_when_it_should() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let rules = Command::new(SYSTOLE).args(["web", "rules"]).output();
